@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -37,6 +38,7 @@ func TestOperatorNeedsOnlyThePostgresURL(t *testing.T) {
 	testenv.Must(db.Exec("GRANT SELECT ON ALL TABLES IN SCHEMA public TO analyst"))
 	d.checkRoles(format)
 	d.checkRoles("user=%s password=%s host=127.0.0.1 dbname=postgres port=" + port)
+	d.checkLocks(db, "ROLLBACK", "BEGIN; LOCK TABLE %s", "BEGIN; LOCK TABLE %s IN SHARE MODE")
 }
 
 func TestOperatorNeedsOnlyTheMySQLURL(t *testing.T) {
@@ -55,6 +57,26 @@ func TestOperatorNeedsOnlyTheMySQLURL(t *testing.T) {
 	testenv.Must(db.Exec("GRANT SELECT ON shop.* TO analyst"))
 	d.checkRoles(format)
 	d.checkRoles("mysql://%s:%s@127.0.0.1:" + port + "/shop")
+	d.checkLocks(db, "UNLOCK TABLES", "LOCK TABLES %s WRITE", "LOCK TABLES %s READ")
+
+	testenv.Must(db.Exec("RENAME TABLE clusterluck_entities_queue TO lost"))
+	d.run(cli.ExitFailed, "check", "clusterluck_entities_queue is missing")
+}
+
+// checkLocks takes locks that keep the command from opening the store. Each has a verb for the table.
+func (d *desk) checkLocks(db *sql.DB, unlock string, locks ...string) {
+	holder := testenv.Must(db.Conn(d.Context()))
+	defer holder.Close()
+	for _, table := range []string{"clusterluck_entities", "clusterluck_entities_queue"} {
+		for _, lock := range locks {
+			testenv.Must(holder.ExecContext(d.Context(), fmt.Sprintf(lock, table)))
+			out := d.run(cli.ExitTimeout, "--timeout 5s check", "another session holds a lock on the table")
+			if !strings.HasSuffix(out, table) {
+				d.Errorf("got %q, want the table %s", out, table)
+			}
+			testenv.Must(holder.ExecContext(d.Context(), unlock))
+		}
+	}
 }
 
 // checkRoles takes the format of a URL, with verbs for the user and the password.

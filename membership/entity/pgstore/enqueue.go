@@ -29,22 +29,23 @@ func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, 
 		return nil, startError(err)
 	}
 	name := cmp.Or(c.Table, defaultTable)
-	s, err := openEnqueuer(ctx, pool, name)
+	s, err := openEnqueuer(ctx, pool, locks, name)
+	err = locks.endStart(err)
 	if errors.Is(err, sql.ErrNoRows) || sqlState(err) == undefinedTable {
 		err = storage.Unavailable(errors.New("no host or migration has created it with its queue"))
 	}
 	if err != nil {
 		return nil, startError(fmt.Errorf("check table %s: %w", name, err))
 	}
-	locks.table.Store(&s.table)
 	return storage.OnlyEnqueuer(s), nil
 }
 
-func openEnqueuer(ctx context.Context, pool *storage.DB, name string) (*TxStore, error) {
+func openEnqueuer(ctx context.Context, pool *storage.DB, locks *lockWatch, name string) (*TxStore, error) {
 	t, err := findTable(ctx, pool, name)
 	if err != nil {
 		return nil, err
 	}
+	locks.table.Store(&t)
 	s := &TxStore{Store: Store{pool: pool, sql: newStatements(t)}, table: t}
 	s.schema, err = storage.WatchSchema(ctx, s.detect)
 	if err != nil {

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"regexp"
 	"strings"
@@ -27,9 +28,27 @@ const (
 // costs two more round trips. So the store uses such transactions only while it knows of a lock.
 type lockWatch struct {
 	pool     *storage.DB
-	table    atomic.Pointer[table] // nil until the store is open
+	table    atomic.Pointer[table] // nil until the constructor has found it
+	open     atomic.Bool           // the constructor has succeeded
 	watching atomic.Bool
 	found    atomic.Pointer[storage.LockError]
+}
+
+// endStart takes the result of a constructor, and adds the locked table to a timeout.
+func (w *lockWatch) endStart(err error) error {
+	w.open.Store(err == nil)
+	lock := w.found.Swap(nil)
+	t := w.table.Load()
+	if t == nil || !busy(err) && !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	if suffix, ok := t.namedIn(errorContext(err)); ok && sqlState(err) == lockNotAvailable {
+		lock = t.lockError(suffix, nil)
+	}
+	if lock == nil {
+		return err
+	}
+	return fmt.Errorf("%w; %v", err, lock)
 }
 
 // run calls f, which sends statements, and explains its error.
@@ -56,12 +75,12 @@ func (w *lockWatch) watch() {
 	}
 	lock := w.search(*t)
 	w.found.Store(lock)
-	if lock != nil {
+	if lock != nil && w.open.Load() {
 		w.pool.ReportLock(lock)
 	}
 	time.AfterFunc(watchInterval, func() {
 		w.watching.Store(false)
-		if lock != nil {
+		if lock != nil && w.open.Load() { // the store of a failed constructor must not keep searching
 			w.watch()
 		}
 	})
@@ -82,10 +101,10 @@ func (w *lockWatch) search(t table) *storage.LockError {
 	return t.lockError(suffix, nil)
 }
 
-// blame turns a lock timeout into a [storage.LockError]. A constructor reports its timeouts as they are.
+// blame turns a lock timeout into a [storage.LockError]. That would make a constructor repeat its statement.
 func (w *lockWatch) blame(err error) error {
 	t := w.table.Load()
-	if t == nil || sqlState(err) != lockNotAvailable || storage.AsLock(err) != nil {
+	if !w.open.Load() || sqlState(err) != lockNotAvailable || storage.AsLock(err) != nil {
 		return err
 	}
 	if suffix, ok := t.namedIn(errorContext(err)); ok {

@@ -38,7 +38,7 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch
 		Misdirected: func(err error) bool { return readOnly(err) || unsent(err) },
 		Around: func(ctx context.Context, s *storage.Session, f func() error) error {
 			switch {
-			case w.found.Load() != nil:
+			case w.found.Load() != nil && w.open.Load():
 				return w.withLockTimeout(ctx, s, f)
 			case pinned.Load():
 				return w.run(func() error { return inTransaction(ctx, s, beginStatement, f) })

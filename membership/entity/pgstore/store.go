@@ -71,17 +71,17 @@ type Store struct {
 // REINDEX. A later call may then succeed.
 //
 // Kinds with methods need [NewTx] instead.
-func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
+func New(ctx context.Context, db *sql.DB, c Config) (_ *Store, err error) {
 	s, t, err := open(ctx, db, c, maxName, (*statements).swap)
 	if err != nil {
 		return nil, startError(err)
 	}
+	defer func() { err = s.locks.endStart(err) }()
 	// An empty batch needs the same columns, index and privileges as any other.
 	if _, err := s.pool.Exec(ctx, s.sql.swapMany, s.sql.swapArgs(nil)...); err != nil {
 		return nil, startError(fmt.Errorf("check table %s: %w", t, err))
 	}
 	s.adviseIndex(ctx, t, c)
-	s.locks.table.Store(&t)
 	return s, nil
 }
 
@@ -91,9 +91,9 @@ func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc
 	if err != nil {
 		return nil, table{}, err
 	}
-	t, err := openTable(ctx, p, cmp.Or(c.Table, defaultTable))
+	t, err := openTable(ctx, p, locks, cmp.Or(c.Table, defaultTable))
 	if err != nil {
-		return nil, table{}, err
+		return nil, table{}, locks.endStart(err)
 	}
 	return newStore(p, locks, t, write), t, nil
 }

@@ -50,7 +50,7 @@ func (c Config) validate(maxLen int) error {
 }
 
 // openTable finds or creates the table that has a valid name.
-func openTable(ctx context.Context, p *storage.DB, name string) (table, error) {
+func openTable(ctx context.Context, p *storage.DB, locks *lockWatch, name string) (table, error) {
 	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
 	t, err := findTable(ctx, p, name)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -60,6 +60,7 @@ func openTable(ctx context.Context, p *storage.DB, name string) (table, error) {
 		t, err = findTable(ctx, p, name)
 	}
 	if err == nil {
+		locks.table.Store(&t)
 		_, err = p.Exec(ctx, `SELECT id, kind, key, version, state FROM `+t.quoted("")+` LIMIT 0`)
 	}
 	if err == nil {

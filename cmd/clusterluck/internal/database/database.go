@@ -33,6 +33,9 @@ const maxConns = 2
 
 var tablePattern = regexp.MustCompile(`^([a-z_][a-z0-9_]*\.)?[a-z_][a-z0-9_]*$`)
 
+// lockPattern matches the words with which the stores report a lock.
+var lockPattern = regexp.MustCompile(`another session holds a lock[^:;]*`)
+
 // A DB is an open store, in which the command has registered a key. It is safe for concurrent use.
 type DB struct {
 	Store entity.Store
@@ -80,6 +83,11 @@ func (db *DB) openStore(ctx context.Context, table string) (entity.Store, error)
 	if err := db.probe(ctx, table); err != nil {
 		return nil, err
 	}
+	// Only PostgreSQL has a store without a queue. Elsewhere, a new queue would hide the loss of the old one.
+	lacksQueue := isMissingTable(db.probe(ctx, table+"_queue"))
+	if lacksQueue && db.engine != enginePostgres {
+		return nil, fmt.Errorf("the table %s_queue is missing", table)
+	}
 	quiet := slog.New(slog.DiscardHandler) // the hosts give the same advice
 	switch db.engine {
 	case engineSQLite:
@@ -89,20 +97,28 @@ func (db *DB) openStore(ctx context.Context, table string) (entity.Store, error)
 	}
 	// The program has already decided whether it accepts the server's durability.
 	c := pgstore.Config{Table: table, MaxConns: maxConns, AllowFsyncOff: true, Logger: quiet}
-	if isMissingTable(db.probe(ctx, table+"_queue")) {
+	if lacksQueue {
 		return pgstore.New(ctx, db.pool, c)
 	}
 	return pgstore.NewTx(ctx, db.pool, c)
 }
 
-// probe returns an error unless a table can be read.
+// probe returns an error unless a table can be read, or is locked. It leaves the wait for a lock to the
+// store's constructor, which names the table, and leaves no session behind.
 func (db *DB) probe(ctx context.Context, table string) error {
-	quote := `"`
-	if db.engine == engineMySQL {
+	quote, start := `"`, "SELECT"
+	switch db.engine {
+	case enginePostgres:
+		start = "SET LOCAL lock_timeout = '100ms'; SELECT"
+	case engineMySQL:
 		quote = "`"
+		start = "/*M! SET STATEMENT lock_wait_timeout = 1 FOR */ SELECT /*+ SET_VAR(lock_wait_timeout = 1) */"
 	}
 	name := quote + strings.ReplaceAll(table, ".", quote+"."+quote) + quote
-	_, err := db.pool.ExecContext(ctx, fmt.Sprintf("SELECT 1 FROM %s WHERE 1 = 0", name))
+	_, err := db.pool.ExecContext(ctx, fmt.Sprintf("%s 1 FROM %s WHERE 1 = 0", start, name))
+	if hasCode(err, "55P03", "1205") {
+		return nil
+	}
 	return err
 }
 
@@ -114,6 +130,8 @@ func (db *DB) explain(ctx context.Context, err error, table string) error {
 		return cli.Errorf(cli.ExitNotFound, "the %s database has no table %s: check the URL, and --database-table", db.engine, table)
 	case isDenied(err):
 		return cli.Errorf(cli.ExitRefused, "%s denied access; the command needs a role that can write the store: %s", db.engine, cause)
+	case lockPattern.MatchString(cause):
+		return cli.Errorf(cli.ExitTimeout, "timed out waiting for %s: %s", db.engine, lockPattern.FindString(cause))
 	case ctx.Err() != nil:
 		return cli.Errorf(cli.ExitTimeout, "no reply from %s in time: see --timeout", db.engine)
 	case errors.As(err, new(*net.OpError)), errors.As(err, new(*net.DNSError)):
