@@ -55,18 +55,14 @@ type lockDatabase struct {
 	release  string // the statements that release any lock
 }
 
-// checkLocks runs each case in its own database, a few at a time.
+// checkLocks runs each case in its own database. On a busy machine, lower the flag -parallel.
 func checkLocks(t *testing.T, cases []lockCase, open func(*testing.T) lockDatabase) {
-	turns := make(chan struct{}, 3)
-	var all sync.WaitGroup
 	for _, c := range cases {
-		turns <- struct{}{}
-		all.Go(func() {
-			defer func() { <-turns }()
-			t.Run(c.name, func(t *testing.T) { checkLock(t, c, open(t)) })
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			checkLock(t, c, open(t))
 		})
 	}
-	all.Wait()
 }
 
 func checkLock(t *testing.T, c lockCase, d lockDatabase) {
