@@ -160,6 +160,8 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"durable.sql: unchanged document, keys 10000, callers 64: ours/alternative >= 0.95x\n",
 		"durable.sql: changing document, keys 10000, callers 64: ours/alternative >= 0.6x\n",
 		"durable.sql: enqueued message, slowest start: ours <= 600 ms\n",
+		"durable.jobs: 50 ms jobs, 96 at a time, hosts 12: rate: ours/River >= 0.85x; rows read: ours <= 6\n",
+		"durable.requests: 100000 request IDs each, keys 1, callers 1: rate: ours/SQL >= 0.3x; WAL: ours <= 2 kB\n",
 		"durable: heap per active entity: ours <= 12 kB\n",
 		"durable: idle statements per node, 11 kinds: ours <= 3 /s, and 1.1 /s for the backlogs\n",
 		"durable: alarm of a dormant key, worst lateness: ours <= 100 ms\n",

@@ -33,7 +33,7 @@ var (
 type counter struct {
 	name   string
 	add    operation                   // increments a key durably
-	read   operation                   // changes nothing; nil unless the baseline is plainSelect
+	read   operation                   // changes nothing; if not nil, it is measured instead of add
 	finish func(context.Context) error // if not nil, waits for the work that add left
 
 	preloaded bool   // the keys exist from the start

@@ -56,6 +56,12 @@ func (d *durable) works(env report.Env) []report.Work {
 		work := d.work(l.name, func() ([]report.Row, error) { return d.run(l) }, l.goals()...)
 		all = append(all, work.In(l.table()))
 	}
+	for _, t := range jobTrials(env.Quick) {
+		all = append(all, d.trialWork(t).In("jobs"))
+	}
+	for _, t := range requestTrials(env.Quick) {
+		all = append(all, d.trialWork(t).In("requests"))
+	}
 	return append(all,
 		d.enqueueWork(600*time.Millisecond).In(applicationTable),
 		d.tripsWork(1).In(sparseTable),

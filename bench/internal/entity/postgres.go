@@ -31,6 +31,15 @@ func (p *dbServer) openTraced(conns int, delay time.Duration, tracer pgx.QueryTr
 	if err != nil {
 		return nil, err
 	}
+	instrument(config, delay, tracer)
+	db := stdlib.OpenDB(*config)
+	db.SetMaxOpenConns(conns)
+	db.SetMaxIdleConns(conns)
+	return db, nil
+}
+
+// instrument adds a delay and a tracer to the connections of config.
+func instrument(config *pgx.ConnConfig, delay time.Duration, tracer pgx.QueryTracer) {
 	config.Tracer = tracer
 	dial := config.DialFunc
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -40,10 +49,6 @@ func (p *dbServer) openTraced(conns int, delay time.Duration, tracer pgx.QueryTr
 		}
 		return delayedConn{conn, delay}, nil
 	}
-	db := stdlib.OpenDB(*config)
-	db.SetMaxOpenConns(conns)
-	db.SetMaxIdleConns(conns)
-	return db, nil
 }
 
 type delayedConn struct {
