@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // An instance holds the decoded state of one activation, and runs the kind's methods, views and
@@ -128,7 +130,14 @@ func (in *instance[S]) transact(ctx context.Context, run runFunc[S], effects *ac
 }
 
 // runRewrite leaves the decoded state for the pipeline to save. It gives none to a key without one.
-func (in *instance[S]) runRewrite(tx *Tx[S], _ []byte) (actor.Effects, error) {
+//
+// The request, if any, is the number of alarms of the release under which the rewrite began. After a rollback
+// in the middle of a batch, this program must not retire those that it lacks.
+func (in *instance[S]) runRewrite(tx *Tx[S], request []byte) (actor.Effects, error) {
+	var alarms int
+	if wire.Unmarshal(request, &alarms) == nil && alarms > len(in.program.alarms) {
+		return actor.Effects{}, admin.ErrSchema
+	}
 	if !in.activation.HasState() {
 		tx.Delete()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // rewriteTimeout limits the first attempt of each step of a rewrite. It doubles for each further one, so a
@@ -196,7 +197,8 @@ func (w *rewriter) rewriteKeys(ctx context.Context, keys []admin.NewState) (rema
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	r, err := w.do(ctx, admin.RewriteEvent, admin.Request{States: keys})
+	alarms, _ := wire.Marshal(w.done.Schema.Alarms) // an int always encodes
+	r, err := w.do(ctx, admin.RewriteEvent, admin.Request{States: keys, Body: alarms})
 	if err != nil {
 		return keys, err
 	}

@@ -109,19 +109,19 @@ func (h *Host) handleList(ctx context.Context, q Request) (Reply, error) {
 func (h *Host) handleRewrite(ctx context.Context, q Request) (Reply, error) {
 	hasDocuments := h.Program.Schema().Documents
 	results := forStates(q.States, func(s NewState) (bool, error) {
-		return h.rewrite(ctx, string(s.Key), hasDocuments, q.Position)
+		return h.rewrite(ctx, string(s.Key), hasDocuments, q)
 	})
 	return Reply{Results: results}, nil
 }
 
 // rewrite saves a key again if its state, its alarms or its document needs that.
-func (h *Host) rewrite(ctx context.Context, key string, hasDocuments bool, at Position) (upgraded bool, err error) {
+func (h *Host) rewrite(ctx context.Context, key string, hasDocuments bool, q Request) (upgraded bool, err error) {
 	r, _, err := h.read(ctx, key)
 	if err != nil {
 		return false, err
 	}
 	state := r.State
-	if at.Documents && len(state) > 0 { // the walk over the states has covered it
+	if q.Position.Documents && len(state) > 0 { // the walk over the states has covered it
 		return false, nil
 	}
 	outdated, err := h.Program.NeedsUpgrade(key, state)
@@ -129,7 +129,7 @@ func (h *Host) rewrite(ctx context.Context, key string, hasDocuments bool, at Po
 		return false, err
 	}
 	// A call takes its turn among the key's handlers, whereas holding the key would kill a slow one.
-	_, err = h.Routes.Rewrite(h.Kind).Invoke(ctx, key, protocol.Invocation{}, route.Idempotent)
+	_, err = h.Routes.Rewrite(h.Kind).Invoke(ctx, key, protocol.Invocation{Request: q.Body}, route.Idempotent)
 	return outdated && err == nil, err
 }
 
