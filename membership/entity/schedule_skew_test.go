@@ -75,6 +75,7 @@ type skewedKey struct {
 	messages int
 	arrival  time.Duration
 	work     time.Duration // of each message
+	grace    time.Duration // until its rows are due, and take turns at a full host
 	starts   []time.Duration
 }
 
@@ -83,6 +84,14 @@ func (k *skewedKey) at(now time.Duration) (running, waiting bool) {
 	started, _ := slices.BinarySearch(k.starts, now+1)
 	running = started > 0 && now < k.starts[started-1]+k.work
 	return running, !running && now >= k.arrival && started < k.messages
+}
+
+// busy returns the time that the key's handlers have run by the given time.
+func (k *skewedKey) busy(now time.Duration) (total time.Duration) {
+	for _, start := range k.starts {
+		total += max(min(k.work, now-start), 0)
+	}
+	return total
 }
 
 func (l *skewedLoad) handle(ctx context.Context, tx *accountTx, index int) (struct{}, error) {
@@ -128,6 +137,9 @@ func (l *skewedLoad) send(host string, keys, messages int, work time.Duration) {
 	outside := messages > entity.MaxMessages || l.rand.IntN(2) == 0
 	for range keys {
 		k := &skewedKey{name: l.newKey(host), messages: messages, arrival: time.Since(l.began), work: work}
+		if !outside {
+			k.grace = 2 * time.Second
+		}
 		l.mu.Lock()
 		index := len(l.keys)
 		l.keys = append(l.keys, k)
@@ -202,7 +214,7 @@ func freeSlots(keys []*skewedKey, slots int, now time.Duration) int {
 	return slots
 }
 
-// compareWithIdeal returns an error unless a host has started 90% of the ideal number of runs, and each run at
+// compareWithIdeal returns an error unless a host has done 90% of the ideal work, and started each run at
 // most two rounds and a second later than 110% of its ideal time. The order within a round is free, and a key
 // that arrives can just miss its turn.
 func compareWithIdeal(keys []*skewedKey, slots int) error {
@@ -212,22 +224,20 @@ func compareWithIdeal(keys []*skewedKey, slots int) error {
 		longest = max(longest, k.work)
 	}
 	slack := 2*max(round, longest) + time.Second
-	got, want := 0, 0
+	var got, want time.Duration
 	for i, ideal := range idealSchedule(keys, slots) {
 		k := keys[i]
-		got += len(k.starts)
+		got += k.busy(skewWindow)
+		want += ideal.busy(skewWindow - time.Second) // the first poll may take as long
 		for n, start := range ideal.starts {
-			if start < skewWindow-time.Second { // the first poll may take as long
-				want++
-			}
-			limit := start + (start-k.arrival)/10 + slack
+			limit := start + (start-k.arrival)/10 + slack + k.grace
 			if limit < skewWindow && (n >= len(k.starts) || k.starts[n] > limit) {
 				return fmt.Errorf("run %d of a key would ideally start at %v, and had not by %v: %+v", n+1, start, limit, *k)
 			}
 		}
 	}
 	if got < want*9/10 {
-		return fmt.Errorf("got %d runs, and an ideal scheduler has %d", got, want)
+		return fmt.Errorf("the handlers ran for %v, and under an ideal scheduler for %v", got, want)
 	}
 	return nil
 }
