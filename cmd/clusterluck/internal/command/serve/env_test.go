@@ -43,6 +43,9 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 	files := strings.NewReplacer("COOKIES", textfiletest.File(t, comment+"\n"+cookie+"\nanother-cookie-of-the-test\n"),
 		"TOKEN", textfiletest.File(t, "token-of-the-test\n"), "EMPTY", textfiletest.File(t, ""))
 	covered := map[string]bool{"color": true, "config": true, "context": true, "timeout": true} // not about the node
+	for _, flag := range []string{"database", "database-file", "database-table"} {
+		covered[flag] = true // they select the target of other commands
+	}
 	for _, line := range []string{
 		"", "id=a instance=b", "instance=b", "host=10.0.0.7 hostname=10.0.0.8:1", "hostname=[::1] port=9", "host=[::1]:9 port=9",
 		"advertise=db.example ring=r zone=z data-dir=d weight=0x10 min-members=2 no-relay=1",
