@@ -64,7 +64,7 @@ func TestJobOfASeparatedReplicaDoesNotUndoAnErasure(t *testing.T) {
 		kind := entity.Kind[int]{Name: "x", Store: f.db, Handlers: []entity.Handler[int]{
 			entity.Handle(add("x"), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
 				started <- struct{}{}
-				time.Sleep(20 * time.Second)
+				f.pass(20 * time.Second)
 				*tx.State += n
 				return 0, nil
 			}),
