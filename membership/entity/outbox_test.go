@@ -339,21 +339,30 @@ func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
 }
 
 func TestUndeliverableMessageIsCounted(t *testing.T) {
-	for _, name := range []string{"memory", "other store"} {
+	for _, name := range []string{"memory", "other store", "memory, started later"} {
 		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 			m := entity.Method[int, int]{Kind: "other", Name: "m"}
 			k := entity.Kind[account]{Name: "other", Handlers: []entity.Handler[account]{entity.Handle(m, func(context.Context, *accountTx, int) (int, error) { return 0, nil })}}
-			var wantErr error
-			want := 1
-			if name != "memory" {
+			if name == "other store" {
 				k.Store = storetest.NewMemory()
-				wantErr, want = protocol.ErrOtherStore, 0 // the sender refuses it
+			}
+			send := func() error {
+				_, err := b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) { m.Send(tx, "x", 1); return nil, nil })
+				return err
+			}
+			want := 0
+			if name == "memory, started later" { // the sender cannot know yet
+				if err := send(); err != nil {
+					t.Fatal(err)
+				}
+				want = 1
 			}
 			h, err := entity.Start(t.Context(), b.Node("n1"), k)
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) { m.Send(tx, "x", 1); return nil, nil })
+			wantErr := protocol.ErrOtherStore
+			err = send()
 			elapse(time.Minute)
 			rows, _ := b.store.Pending(t.Context(), "other", 9)
 			counted := h.Stats().Messages + b.hosts["n1"].Stats().Messages
