@@ -44,3 +44,24 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyWithoutTheColumnsKeepsParkedErrors(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+		b.onDeposit.Store(new(journal).hook(0, errOverdrawn))
+		b.enqueueEach(1, "k")
+		elapse(time.Second)
+		want := b.queuedRows(1)[0].Error
+		b.hosts["n1"].Close()
+		to := newFaultyStore().adapter()
+		c := entity.CopyConfig{From: b.store.Memory, To: struct{ entity.BulkStore }{to.Memory}, Logger: slog.New(slog.DiscardHandler)}
+		for range 2 { // the second confirms the first
+			if _, err := entity.CopyStore(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.restart("n1", to)
+		if p := b.queuedRows(1)[0]; !p.Parked || p.Error != want || want == "" {
+			t.Errorf("got %+v, want a parked row with the error %q", p, want)
+		}
+	})
+}

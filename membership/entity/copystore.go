@@ -137,6 +137,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 	if _, err := to.walk(ctx, "erasing an unfinished copy", to.DeleteRows); err != nil {
 		return CopyStats{}, fmt.Errorf("erase the unfinished copy: %w", err)
 	}
+	statuses := newStatusCopy(from, to)
 	copied, err := from.walk(ctx, "copying", func(ctx context.Context, rows Rows) error {
 		if err := to.checkDocuments(rows); err != nil {
 			return err
@@ -144,12 +145,15 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 		if err := to.WriteRows(ctx, rows); err != nil {
 			return fmt.Errorf("write to the destination: %w", err)
 		}
-		return copyStatuses(ctx, from, to, rows.Queue)
+		return statuses.add(ctx, rows.Queue)
 	})
 	if err != nil {
 		return CopyStats{}, err
 	}
 	if err := to.verify(ctx, copied); err != nil {
+		return CopyStats{}, err
+	}
+	if err := statuses.finish(ctx); err != nil {
 		return CopyStats{}, err
 	}
 	stats, err := from.seal(ctx, source.id, copied)
@@ -173,6 +177,7 @@ func confirmEarlierCopy(ctx context.Context, from, to copyEnd, source store.ID) 
 	if err != nil {
 		return CopyStats{}, err
 	}
+	got.errorSum = want.errorSum // see statusCopy.finish
 	if got != want {
 		return CopyStats{}, fmt.Errorf("%w: the destination is not empty, and its rows (%v) differ from those of the source; nothing was changed", ErrConfig, got.CopyStats)
 	}
@@ -346,7 +351,8 @@ func (p *walkPosition) advance(ctx context.Context, s BulkStore) (rows Rows, err
 // A digest summarizes a set of rows. It adds up their hashes, because each store has its own order.
 type digest struct {
 	CopyStats
-	sum uint64
+	sum      uint64
+	errorSum uint64 // of the records of store.ErrorLog, which sum omits
 }
 
 // add omits the fields that a store may derive or lack: the ID of an alarm, and the time of a deletion.
@@ -361,7 +367,11 @@ func (d *digest) add(rows Rows) {
 		}
 		// A document derives from its state, and each database respells it. MySQL even rounds its fractions.
 		hasDocument := uint64(min(len(r.Document), 1))
-		d.addRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version, hasDocument)
+		sum := &d.sum
+		if store.InErrorLog(r.Kind, r.Key) {
+			sum = &d.errorSum
+		}
+		*sum += hashRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version, hasDocument)
 	}
 	for _, m := range rows.Queue {
 		if m.Method == "" {
@@ -370,15 +380,15 @@ func (d *digest) add(rows Rows) {
 		} else {
 			d.Messages++
 		}
-		d.addRow(xxh3.HashString(m.ID), xxh3.HashString(m.Kind), xxh3.HashString(m.Key), xxh3.HashString(m.Method), xxh3.Hash(m.Body),
+		d.sum += hashRow(xxh3.HashString(m.ID), xxh3.HashString(m.Kind), xxh3.HashString(m.Key), xxh3.HashString(m.Method), xxh3.Hash(m.Body),
 			uint64(m.Created.UnixMicro()), uint64(m.Due.UnixMicro()), uint64(m.Attempts))
 	}
 }
 
-func (d *digest) addRow(fields ...uint64) {
+func hashRow(fields ...uint64) uint64 {
 	row := make([]byte, 0, 64)
 	for _, field := range fields {
 		row = binary.BigEndian.AppendUint64(row, field)
 	}
-	d.sum += xxh3.Hash(row)
+	return xxh3.Hash(row)
 }

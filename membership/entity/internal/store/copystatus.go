@@ -13,23 +13,22 @@ type Finder interface {
 }
 
 // CopyStatuses adds the statuses, crashes and last errors, which an entity.BulkStore omits, to the rows with
-// the given IDs that have been copied between two stores. If the destination has no such columns, it counts
-// the errors that are lost. The marks still tell the status of those rows.
-func CopyStatuses(ctx context.Context, from, to any, ids []string) (lost int, _ error) {
+// the given IDs that have been copied between two stores. If the destination has no such columns, it returns
+// the rows that have errors. The marks still tell the status of those rows.
+func CopyStatuses(ctx context.Context, from, to any, ids []string) (left []Row, _ error) {
 	source, ok := innerTable(from).(Finder)
 	if !ok || len(ids) == 0 {
-		return 0, nil
+		return nil, nil
 	}
 	rows, err := source.Find(ctx, ids)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	var changes []Change
-	errs := 0
 	for _, r := range rows {
 		r = Decode(r)
 		if r.Error != "" {
-			errs++
+			left = append(left, r)
 		}
 		// Most rows are described by their marks alone.
 		status, crashes := decodeMark(r.Due, r.Attempts)
@@ -43,16 +42,16 @@ func CopyStatuses(ctx context.Context, from, to any, ids []string) (lost int, _ 
 	}
 	destination := innerTable(to)
 	if destination == nil || len(changes) == 0 {
-		return errs, nil
+		return left, nil
 	}
 	if lacks, err := destination.Check(ctx); err != nil || lacks != "" {
-		return errs, err
+		return left, err
 	}
 	changed, err := destination.Change(ctx, changes)
 	if err == nil && len(changed) < len(changes) {
 		err = fmt.Errorf("the queue has changed during the copy, in %d rows; stop all hosts, and copy again", len(changes)-len(changed))
 	}
-	return 0, err
+	return nil, err
 }
 
 // innerTable is like [TableOf], but also passes through a wrapper that embeds the store, as the methods of

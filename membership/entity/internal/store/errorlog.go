@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,6 +51,11 @@ type LastError struct {
 type ErrorLog struct {
 	Records Backend // of OwnKind
 	Client  *Client // whose fence applies
+}
+
+// InErrorLog reports whether a record belongs to an [ErrorLog].
+func InErrorLog(kind, key string) bool {
+	return kind == OwnKind && strings.HasPrefix(key, errorsPrefix)
 }
 
 // An errorRecord is one decoded record of an [ErrorLog].
