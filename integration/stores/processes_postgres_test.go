@@ -4,7 +4,6 @@ package stores_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -112,17 +111,4 @@ func checkOut(t *testing.T, release, program string) string {
 	runIn(t, tree, "tar", "-xf", "tree.tar")
 	must(t, os.CopyFS(filepath.Join(tree, program), os.DirFS(filepath.Join(root, program))))
 	return tree
-}
-
-// root is the directory of the checkout.
-const root = "../.."
-
-func runIn(t *testing.T, dir, name string, args ...string) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), "GOWORK=") // each tree has its own
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", cmd, err, out)
-	}
 }

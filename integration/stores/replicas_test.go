@@ -176,9 +176,14 @@ func (p *platform) crash(n, replacements int) {
 	}
 	p.route(p.backends[n:])
 	p.launch(replacements)
-	for key := range 30 {
-		must(p.T, p.update(p.Context(), fmt.Sprint("probe-", key), 0))
+	// Writes in turn would add 30 commits to the time of the failover.
+	errs := make([]error, 30)
+	var probes sync.WaitGroup
+	for key := range errs {
+		probes.Go(func() { errs[key] = p.update(p.Context(), fmt.Sprint("probe-", key), 0) })
 	}
+	probes.Wait()
+	must(p.T, errors.Join(errs...))
 	p.Logf("killed %d and started %d: 30 keys were written after %v", n, replacements, time.Since(began).Round(time.Millisecond))
 }
 
