@@ -179,6 +179,15 @@ func checkMySQLPrivileges(t *testing.T, s *mysqlServer) {
 	store := mysqlTable(t, as("writer", "SELECT, INSERT, UPDATE, DELETE"), "granted")
 	swap(t, store, 1, "updated")
 	wantError(t, store.EnableDocuments(t.Context()), "CREATE command denied")
+
+	// The reader cannot seal the source, but must not overlook an open transaction.
+	tx, err := admin.Begin()
+	must(t, err)
+	defer tx.Rollback()
+	must(t, greet.Enqueue(t.Context(), store.InTx(tx), "open", ""))
+	if got, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: source, To: storetest.NewMemory(), StoreTimeout: 5 * time.Second}); err == nil {
+		t.Errorf("the copy has succeeded with %v", got)
+	}
 }
 
 // checkMySQLLocks holds locks for ten times the store's lock timeout. They must delay only their own keys.

@@ -45,14 +45,15 @@ func scanRecord(rows *sql.Rows, r *entity.StoredRecord) error {
 }
 
 // ReadQueue implements [entity.BulkStore]. In a sealed store it waits for the open transactions that have
-// enqueued a message, because not all of them lock the seal.
+// enqueued a message, because not all of them lock the seal. With Config.AllowReadOnly it always waits, because
+// there may be no seal.
 func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
 	sealed, err := storage.Sealed(ctx, s)
 	if err != nil {
 		return nil, "", err
 	}
 	lock := ""
-	if sealed {
+	if sealed || s.engine.config.AllowReadOnly {
 		lock = ` LOCK IN SHARE MODE`
 	}
 	sh := s.shards.all()[0] // the gateway merges the rows of all shards
