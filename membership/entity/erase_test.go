@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -132,4 +133,28 @@ func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
 			}
 		}
 	}, memoryMode)
+}
+
+// A pinned key has an alarm without a state, so its row outlasts the erasure.
+func TestEraseClearsReceiptsAndTheErrorOfAPinnedAlarm(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		ctx := t.Context()
+		k := addresses()
+		k.Pinned = []string{"k"}
+		deploy(d, k)
+		d.must(d.Set(ctx, "plan", "k", erasedMarker))
+		_, err := setAddress.Call(ctx, d.nodes[0], "k", erasedMarker)
+		d.must(err)
+		elapse(10 * time.Second)
+		d.must(d.Pause(ctx, "plan"))
+		_, err = d.Erase(ctx, "plan", "k")
+		d.must(err)
+		// Admin.Pending would hide an outdated error that the row still has.
+		if rows, err := store.TableOf(d.store).List(ctx, "plan", 10); err != nil || len(rows) != 1 || rows[0].Error != "" {
+			t.Errorf("got the rows %+v, %v, want an alarm without an error", rows, err)
+		}
+		if r, err := d.store.(entity.TxStore).Fetch(ctx, "plan", "k"); err != nil || bytes.Contains(r.Meta, []byte(erasedMarker)) {
+			t.Errorf("got the metadata %q, %v", r.Meta, err)
+		}
+	}, storeMode)
 }
