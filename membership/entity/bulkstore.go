@@ -6,7 +6,7 @@ import (
 )
 
 // A BulkStore is a [Store] whose rows can be read and written verbatim, which [CopyStore] needs. The
-// results of sqlitestore.New, pgstore.NewTx and storetest.NewMemory implement it.
+// results of sqlitestore.New, pgstore.NewTx, mysqlstore.New and storetest.NewMemory implement it.
 //
 // Its methods bypass the version check, so no host may use the store while they write, except that
 // [Admin.Import] adds messages to a paused kind. A type that

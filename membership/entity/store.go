@@ -12,8 +12,8 @@ var ErrConflict = protocol.ErrConflict
 
 // A Store keeps the states of entities durably, each with a version. It must be
 // safe for concurrent use, and linearizable per key across all hosts. Package
-// storetest has a conformance suite, and packages pgstore and sqlitestore
-// implement a Store on PostgreSQL and SQLite.
+// storetest has a conformance suite, and packages pgstore, mysqlstore and sqlitestore
+// implement a Store on PostgreSQL, MySQL and SQLite.
 //
 // Kinds and keys are arbitrary byte strings, and a state has up to 1 MiB. An
 // empty state with a version above 0 is a deleted key. A Store must keep that

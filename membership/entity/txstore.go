@@ -7,7 +7,7 @@ import (
 
 // A TxStore is a [Store] that also keeps a queue of messages and alarms, and
 // changes the queue in the same transaction as a state. Kinds with methods need
-// one. Packages pgstore, sqlitestore and storetest implement it, and
+// one. Packages pgstore, mysqlstore, sqlitestore and storetest implement it, and
 // storetest.Conformance checks an implementation.
 //
 // Load and Swap work on the same records as Fetch and Commit. Swap preserves the
