@@ -274,6 +274,23 @@ func TestMemberWithoutRecordIsEvicted(t *testing.T) {
 	}
 }
 
+// The eviction needs no collection, and the member does not count as the oldest.
+func TestMemberWithoutRecordIsEvictedUnderEachRule(t *testing.T) {
+	for _, side := range []core.SplitBrain{core.MajorityStays, core.QuorumStays, core.OldestStays, core.AnyStays} {
+		w := newWorld(t, core.Config{RemoveDownAfter: 2 * time.Second, SplitBrain: side, Quorum: 2}, "a", "b")
+		w.must(w.meet("a", "b"))
+		w.do("a", func(m *member, out *effect.Output) {
+			author := placement.NewAuthor(w.rng)
+			self := author.Write(w.now, nil, "pod", placement.Op{Reason: placement.Met, By: "pod", Weight: 1})
+			m.Receive(w.now, "pod", &message.Items{Ring: m.Identity(), Self: self}, out)
+		})
+		w.run(15 * time.Second)
+		w.agree("a:1 b:1 pod:1", "a", "b")
+		w.run(time.Minute)
+		w.agree("a:1 b:1", "a", "b")
+	}
+}
+
 func TestCollectionInSparseMesh(t *testing.T) {
 	var names []string
 	for i := range 40 {

@@ -18,6 +18,17 @@ func (n *Node) Evict(now time.Time, ids []string, out *effect.Output) message.Ti
 	return t
 }
 
+// tickUnseen declares down the members that died before their records had spread. It needs no
+// deadline, because the detector's comes once a Period.
+func (n *Node) tickUnseen(now time.Time, out *effect.Output) {
+	if n.Loading() || n.leave != nil || n.replica.Detector.Yields() {
+		return // its records are incomplete or stale
+	}
+	for _, r := range n.absent.Presume(now) {
+		n.learn(now, r, message.PassAll, "", out)
+	}
+}
+
 // tickAbsent dials and evicts absent members. It runs once a Period while there are any.
 func (n *Node) tickAbsent(now time.Time, out *effect.Output) {
 	if !timer.Due(n.absent.Deadline(), now) {
@@ -73,11 +84,7 @@ func (n *Node) tickCollect(now time.Time, out *effect.Output) {
 	if c.ReadyDue(now) {
 		n.sendReady(now, out)
 	}
-	presumed, warn := c.FindBlockers(now)
-	for _, r := range presumed {
-		n.learn(now, r, message.PassAll, "", out)
-	}
-	if warn {
+	if c.FindBlockers(now) {
 		c.ReportCrowded(now, out)
 	}
 }

@@ -134,6 +134,7 @@ func (n *Node) Tick(now time.Time, out *effect.Output) {
 	n.mesh.Tick(now, n.leave != nil, out) // any member that is reached can acknowledge a leave
 	n.meetings.Tick(now, out)
 	n.tickLeave(now, out)
+	n.tickUnseen(now, out)
 	n.tickAbsent(now, out)
 	n.gossip.TickSync(now, out)
 	n.tickCollect(now, out)

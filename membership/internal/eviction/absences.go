@@ -35,6 +35,9 @@ type Absences struct {
 
 	streaks map[string]streak // by member; its iteration order must not affect behavior
 
+	unseen map[string]bool // the members that had no record in the last scan; see [Absences.Presume]
+	scanAt time.Time       // of the next scan
+
 	asked bool // a lease request is outstanding
 }
 
@@ -206,7 +209,7 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 }
 
 // Named returns the evictions of those of the given members that are absent or have no record. A
-// member that dies before its record has spread is never declared down.
+// member that dies before its record has spread is declared down only by [Absences.Presume].
 func (a *Absences) Named(ids []string) (ops []replica.Operation) {
 	if a.replica.Detector.Yields() {
 		return nil // its records are stale
@@ -290,6 +293,9 @@ func (a *Absences) Tally() Tally {
 			continue
 		}
 		t.Voters++
+		if r.Epoch == 0 {
+			continue // a presumed record has no start time
+		}
 		if oldest == nil || r.Epoch < oldest.Epoch || r.Epoch == oldest.Epoch && r.Node < oldest.Node {
 			oldest = r
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
-	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -226,13 +225,9 @@ func (c *Collector) Blockers() []string { return c.blockers }
 
 // FindBlockers updates the list of members whose votes are overdue. warn reports whether it is
 // time for [Collector.ReportCrowded].
-//
-// It returns a down record for each that joined by itself, and died before its record had spread.
-// That makes the member evictable, which would otherwise block collection permanently. Every real
-// record supersedes it.
-func (c *Collector) FindBlockers(now time.Time) (presumed []*liveness.Rec, warn bool) {
+func (c *Collector) FindBlockers(now time.Time) (warn bool) {
 	if now.Before(c.waiting.Add(blockedAfter * c.cfg.Period)) {
-		return nil, false
+		return false
 	}
 	c.blockers = nil
 	for e := range c.replica.Members() {
@@ -241,12 +236,9 @@ func (c *Collector) FindBlockers(now time.Time) (presumed []*liveness.Rec, warn 
 			continue
 		}
 		c.blockers = append(c.blockers, id)
-		if _, op := e.Winner(c.replica.Policy()); op.By == id && !c.replica.Seen(id) && c.cfg.RemoveDownAfter > 0 {
-			presumed = append(presumed, &liveness.Rec{Node: id, Status: liveness.Down, Addr: op.Addr})
-		}
 	}
 	slices.Sort(c.blockers)
-	return presumed, len(c.blockers) > 0 && c.replica.Crowded() && !now.Before(c.crowdedAt)
+	return len(c.blockers) > 0 && c.replica.Crowded() && !now.Before(c.crowdedAt)
 }
 
 // ReportCrowded emits a Crowded event, which names the blockers.
