@@ -132,16 +132,13 @@ func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
 }
 
-// lostFork reports whether w is an eviction, a join or a leave on the losing side of a fork, whose
-// changes do not count (I7). Keeping such an eviction would expel a member of the winning side (I25).
-func (l *ledger) lostFork(w *written, prevailed func(*written) bool) bool {
-	switch w.op.Reason {
-	case placement.Evicted, placement.Left:
-		return l.disowned(standing{w.op.By, &w.table}, w, prevailed)
-	case placement.Met:
-		return l.disowned(w.via, w, prevailed)
-	}
-	return false
+// lostFork reports whether w is an exit on the losing side of a fork, whose changes do not count (I7).
+// Keeping its eviction of another node would expel a member of the winning side (I25). A node's own
+// exit may be lost only if the ring does not list the node anyway.
+func (l *ledger) lostFork(w *written, listed bool, prevailed func(*written) bool) bool {
+	exit := w.op.Reason == placement.Left || w.op.Reason == placement.Evicted
+	dispensable := w.evictsAnother() || exit && !listed
+	return dispensable && l.disowned(standing{w.op.By, &w.table}, w, prevailed)
 }
 
 // disowned reports whether a node was on the losing side of a fork when it caused w. The side that

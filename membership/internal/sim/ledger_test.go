@@ -38,6 +38,7 @@ func TestLostFork(t *testing.T) {
 		mine, yours *written
 		joined      *written
 		prevailed   bool
+		listed      bool
 		entries     map[*written]*placement.Entry
 	}
 	tests := []struct {
@@ -51,9 +52,13 @@ func TestLostFork(t *testing.T) {
 		{"the author has left", func(f *fork) { f.yours.op.Reason = placement.Left }, false},
 		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
 		{"it was evicted earlier", func(f *fork) { f.mine.table.Set(f.entries[f.yours]) }, false},
-		{"a leave", func(f *fork) { f.mine.op.Reason = placement.Left }, true},
-		{"a join through it", func(f *fork) { f.mine = f.joined }, true},
-		{"a join through a member of the winning side", func(f *fork) { f.mine, f.joined.via.node = f.joined, "you" }, false},
+		{"a leave of a node that is out anyway", func(f *fork) { f.mine.op.Reason, f.listed = placement.Left, false }, true},
+		{"a leave of a node that is still listed", func(f *fork) { f.mine.op.Reason = placement.Left }, false},
+		{"a join through it", func(f *fork) { f.mine, f.listed = f.joined, false }, false},
+		{"an eviction by a node that joined the winning side", func(f *fork) {
+			f.mine.op.By, f.joined.via.node = "new", "you"
+			f.mine.table.Set(f.entries[f.joined])
+		}, false},
 		{"an eviction by the node that joined through it", func(f *fork) {
 			f.mine.op.By = "new"
 			f.mine.table.Set(f.entries[f.joined])
@@ -63,7 +68,7 @@ func TestLostFork(t *testing.T) {
 	}
 	for _, tt := range tests {
 		l := newLedger()
-		f := &fork{prevailed: true, entries: make(map[*written]*placement.Entry)}
+		f := &fork{prevailed: true, listed: true, entries: make(map[*written]*placement.Entry)}
 		rng := rand.New(rand.NewPCG(1, 2))
 		write := func(old *placement.Entry, key string, op placement.Op) *written {
 			author := placement.NewAuthor(rng)
@@ -79,7 +84,7 @@ func TestLostFork(t *testing.T) {
 		f.joined = write(nil, "new", placement.Op{Reason: placement.Met, By: "new"})
 		f.joined.via = standing{"me", &f.mine.table}
 		tt.change(f)
-		if got := l.lostFork(f.mine, func(w *written) bool { return f.prevailed && w == f.yours }); got != tt.want {
+		if got := l.lostFork(f.mine, f.listed, func(w *written) bool { return f.prevailed && w == f.yours }); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

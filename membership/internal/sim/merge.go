@@ -52,7 +52,8 @@ func (r *Run) checkReloads() {
 		prevailed := func(w *written) bool { return r.inHistory(h, w) }
 		for _, w := range v.owed {
 			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
-			if !w.in(&v.entries) && !forgotten && !r.ledger.lostFork(w, prevailed) {
+			e, _ := v.entries.Get(w.key)
+			if !w.in(&v.entries) && !forgotten && !r.ledger.lostFork(w, e.Present(v.policy), prevailed) {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
 		}
