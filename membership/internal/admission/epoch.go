@@ -156,6 +156,10 @@ func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *p
 			return e // the sender still has an operation of this history, so it has never collected the ID
 		}
 	}
+	if e.Separable(unaffected.Has) {
+		return part
+	}
+	// An earlier release has not recorded which operations the part has superseded.
 	current := make(map[string]bool)
 	for dot := range e.Ops() {
 		current[dot.Actor] = true

@@ -121,6 +121,10 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 // diverged reports whether this node has a history of its own since it parted from the sender of
 // an invitation, which a node that merely lags has not.
 func (f *Facts) diverged(in Invitation) bool {
+	if f.JustMoved || f.mayBeMajority(in) {
+		// Its links understate its side. If it reloaded for that reason, the whole side would follow.
+		return true
+	}
 	own := f.own()
 	if !f.readmits(in.Peer) {
 		// The node has entered a ring again, which the sender's entry for it does not show.
@@ -133,6 +137,17 @@ func (f *Facts) diverged(in Invitation) bool {
 	unknown := func(id uint64) bool { return !slices.Contains(in.Ring.RingIDs, id) }
 	concurrent := related(own, in.Peer) && !in.Peer.Context().Descends(own.Context())
 	return concurrent || slices.ContainsFunc(f.Ring.RingIDs, unknown)
+}
+
+// mayBeMajority reports whether the node's ring has merged with a third one, and the upper bound of its
+// side is a majority without that ring's members. Records from a disk give no such bound.
+func (f *Facts) mayBeMajority(in Invitation) bool {
+	unaffected := f.Unaffected(in)
+	if len(unaffected) == 0 || f.JustResumed {
+		return false
+	}
+	census := f.Census(in.From, unaffected)
+	return 2*int(census.Most.Live) > census.Voters && census.Settles
 }
 
 // ContestEntries decides whether gossip comes from the other side of a fork. If one entry does,

@@ -239,6 +239,7 @@ var decisions = []struct {
 		{"puts-out", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
 		{"puts-out", admission.Accept, 0, func(s *scene) { s.claim(evicted) }},
 		{"collected", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted); s.senderEpoch(epoch(1, s.in.Peer)); s.in.Peer = nil }},
+		{"diverged", admission.Contest, 0, func(s *scene) { s.mergedWithOutdated(); s.JustMoved = true }},
 		{"diverged", admission.Contest, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.decide("me", placement.Met) }},
 		{"merged-with-outdated", admission.Accept, 0, func(s *scene) { s.majority(); s.mergedWithOutdated() }},
 		{"other-entry", admission.Contest, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)); s.in.Peer = nil }},
@@ -351,6 +352,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 	admitted := s.table["third"]
 	update := placement.Op{Reason: placement.Updated, By: "me"}
 	unrelated, superseding := author.Write(s.now, nil, "third", update), author.Write(s.now, admitted, "third", update)
+	recorded := author.Write(s.now, admitted, "third", update.Superseding(admitted))
 	mixed := placement.Merge(superseding, s.op(admitted, "third", placement.Updated, "you"))
 	tests := []struct {
 		name            string
@@ -361,6 +363,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		{"from unrelated rings", placement.Merge(unrelated, admitted), nil, unrelated},
 		{"the sender has the admission", mixed, admitted, mixed},
 		{"the sender may have it", mixed, nil, nil},
+		{"the operation records its past", placement.Merge(recorded, mixed), nil, recorded},
 	}
 	for _, tt := range tests {
 		s.in.Entries = nil

@@ -221,7 +221,7 @@ func (b *book) write(w writing) eid {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(0, 0)))
 	author.Actor, author.Count = actorName(w.home, w.node, w.life), uint64(w.count)
 	author.Observe(w.last)
-	op := placement.Op{Reason: w.reason, By: keyName(w.node)}
+	op := placement.Op{Reason: w.reason, By: keyName(w.node)}.Superseding(b.entries[w.on])
 	e := b.entry(author.Write(start.Add(skews[w.node]), b.entries[w.on], keyName(w.key), op))
 	b.written[w] = e
 	return e

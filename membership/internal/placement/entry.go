@@ -2,9 +2,7 @@ package placement
 
 import (
 	"bytes"
-	"cmp"
 	"iter"
-	"slices"
 
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/zeebo/xxh3"
@@ -142,42 +140,6 @@ next:
 		}
 	}
 	return false
-}
-
-// Only returns the part of the entry that the given authors have written, or nil if none of their
-// operations remains. If no other operation remains, that is the entry itself, with its whole history.
-func (e *Entry) Only(author func(actor string) bool) *Entry {
-	var kept []vectorclock.Dot
-	ops := make(map[vectorclock.Dot]Op)
-	for dot, op := range e.Ops() {
-		if author(dot.Actor) {
-			kept, ops[dot] = append(kept, dot), op
-		}
-	}
-	switch len(kept) {
-	case 0:
-		return nil
-	case e.Len():
-		return e
-	}
-	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
-
-	// Write the operations again, on top of those that they have superseded. The errors are
-	// impossible, because the dots come from a valid entry.
-	var superseded vectorclock.Clock
-	for dot := range e.Context().Dots() {
-		if i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor }); i >= 0 {
-			dot.Count = kept[i].Count - 1
-		}
-		if author(dot.Actor) {
-			_, _ = superseded.Witness(dot, 0)
-		}
-	}
-	var part vectorclock.Siblings[Op]
-	for _, dot := range kept {
-		_, _ = part.Put(&superseded, dot.Actor, ops[dot])
-	}
-	return newEntry(e.id, part)
 }
 
 // Fenced reports whether a member must reject a node's placement data, because the node was

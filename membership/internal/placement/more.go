@@ -18,6 +18,7 @@ const (
 	FieldSignature Field = 3 // of an operator
 	FieldAdoption  Field = 4 // of a ring ID: the two epochs between which the ring skipped collections
 	FieldAdmitted  Field = 5 // of a node that is Present: see [Entry.Admitted]
+	FieldPast      Field = 6 // of a node: see [Op.Superseding]
 )
 
 // Limits on optional fields, in bytes.

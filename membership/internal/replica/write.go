@@ -57,7 +57,11 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 			o.Op = o.Op.Admitting(r.admitted(now, o))
 		}
 		// The deleted tombstone returns if this epoch loses to a concurrent one.
-		entries[i] = r.Author.Write(now, placement.Merge(o.Known, r.Epoch.Tomb(o.ID)), o.ID, o.Op)
+		known := placement.Merge(o.Known, r.Epoch.Tomb(o.ID))
+		if placement.IsNode(o.ID) {
+			o.Op = o.Op.Superseding(known)
+		}
+		entries[i] = r.Author.Write(now, known, o.ID, o.Op)
 	}
 	for _, e := range entries {
 		if !r.Authorized(e) { // an operator has used the maximum timestamp

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
-	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
@@ -48,6 +47,7 @@ func TestDeploymentRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a rejection arrives after the node has rejoined":    165001099355,
 		"a pod is stalled while its ring joins another side": 165001107756,
+		"a pod dies before its record has spread":            625403579840,
 	} {
 		if _, failure := sim.Play(family(t, "deployment").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)
@@ -67,34 +67,28 @@ func TestForkRegressions(t *testing.T) {
 	}
 }
 
-// knownFailures lists the fork plans that violate an invariant until the cluster has converged. Each
-// needs both sides to evict, as AnyStays or a quorum below the majority allows.
-var knownFailures = []struct {
-	seed, timing uint64
-	breaks       sim.Invariant
-}{
-	// Third rings insert both sides, so a reload splits an entry by the homes of its authors. The part
-	// that is kept still lacks an operation that only the dropped part had superseded. An entry records
-	// neither that operation nor which one superseded it.
-	{2564, 2565, sim.NothingLost},
-	{612508214299, 612508214299, sim.NothingLost},
+// Third rings insert both sides of a fork, so a reload splits entries by the homes of their authors (I4).
+func TestReloadSplitsEntriesOfMixedHomes(t *testing.T) {
+	forks := family(t, "forks")
+	short := forks.Draw(612508214299)
+	short.Steps = []sim.Step{short.Steps[8], short.Steps[9], short.Steps[10], short.Steps[22]}
+	for i, plan := range []sim.Plan{forks.Draw(2564), forks.Draw(612508214299), short} {
+		for range testenv.Size(4, 25, 25) {
+			if _, failure := sim.Play(plan, nil); failure != nil {
+				t.Errorf("plan %d: %v", i, failure)
+			}
+			plan.Seed++ // another timing
+		}
+	}
 }
 
-func TestKnownFailuresHeal(t *testing.T) {
-	for _, known := range knownFailures {
-		plan := family(t, "forks").Draw(known.seed)
-		plan.Seed = known.timing
-		if _, failure := sim.Play(plan, nil); failure == nil || failure.Broke != known.breaks {
-			t.Errorf("seed %d: got %v, want a violation of %v", known.seed, failure, known.breaks)
-		}
-		majority := plan
-		majority.Core.SplitBrain = core.MajorityStays
-		if _, failure := sim.Play(majority, nil); failure != nil {
-			t.Errorf("also fails if only the majority evicts: %v", failure)
-		}
-		plan.Waived = known.breaks
+// While rings merge, a member has few links that prove its side. It must not reload for that reason (I4).
+func TestSidesAreComparedBeforeAReload(t *testing.T) {
+	plan := family(t, "forks").Draw(612508214299)
+	for _, timing := range []uint64{612508214303, 612508214308, 612508214350, 612508214422} {
+		plan.Seed = timing
 		if _, failure := sim.Play(plan, nil); failure != nil {
-			t.Errorf("does not heal: %v", failure)
+			t.Error(failure)
 		}
 	}
 }

@@ -30,10 +30,6 @@ type Plan struct {
 	Platform Platform
 
 	Client bool // a client follows the ring
-
-	// Waived is an invariant that applies only once the cluster has converged. It shows whether a known
-	// failure heals.
-	Waived Invariant
 }
 
 // A Host is the initial configuration of a machine.

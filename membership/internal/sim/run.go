@@ -110,8 +110,7 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
-	waived := broke == r.plan.Waived && !r.calm
-	if r.failure == nil && !waived {
+	if r.failure == nil {
 		r.failure = &Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
 		r.world.Logf("%v", r.failure)
 	}

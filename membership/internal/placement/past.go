@@ -1,0 +1,119 @@
+package placement
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/vectorclock"
+	"github.com/zeebo/xxh3"
+)
+
+// pastMax limits the authors in [FieldPast], so that it leaves room for the other fields.
+const pastMax = 127
+
+// authorHashLen is the length of the hash that stands for an author in that field.
+const authorHashLen = 8
+
+// Superseding returns op with a record of its causal past, which is the context of e. An entry has
+// only one context for all of its operations, so [Entry.Only] needs the record to separate them.
+func (op Op) Superseding(e *Entry) Op {
+	field := []byte{0} // the number of authors, which distinguishes an empty past from an unknown one
+	for dot := range e.Context().Dots() {
+		if field[0] == pastMax {
+			field = nil
+			break
+		}
+		field[0]++
+		field = binary.BigEndian.AppendUint64(field, xxh3.HashString(dot.Actor))
+		field = binary.AppendUvarint(field, dot.Count)
+	}
+	op.More = op.More.With(FieldPast, string(field))
+	return op
+}
+
+// addPast merges the causal past of op into counts, by the hash of each author. It reports false if
+// the record is missing or malformed.
+func (op Op) addPast(counts map[uint64]uint64) bool {
+	field := []byte(op.More.Get(FieldPast))
+	if len(field) == 0 {
+		return false
+	}
+	rest := field[1:]
+	for range field[0] {
+		if len(rest) < authorHashLen {
+			return false
+		}
+		author := binary.BigEndian.Uint64(rest)
+		count, n := binary.Uvarint(rest[authorHashLen:])
+		if n <= 0 {
+			return false
+		}
+		counts[author] = max(counts[author], count)
+		rest = rest[authorHashLen+n:]
+	}
+	return len(rest) == 0
+}
+
+// pastOf returns the joint causal past of the given authors' operations, and whether all record theirs.
+func (e *Entry) pastOf(author func(actor string) bool) (counts map[uint64]uint64, recorded bool) {
+	counts = make(map[uint64]uint64)
+	for dot, op := range e.Ops() {
+		if author(dot.Actor) && !op.addPast(counts) {
+			return nil, false
+		}
+	}
+	return counts, true
+}
+
+// Separable reports whether the given authors' operations all record their causal past. Those of
+// earlier releases do not.
+func (e *Entry) Separable(author func(actor string) bool) bool {
+	_, recorded := e.pastOf(author)
+	return recorded
+}
+
+// Only returns the part of the entry that the given authors have written, or nil if none of their
+// operations remains. If no other operation remains, that is the entry itself, with its whole history.
+//
+// If the entry is [Entry.Separable], the part is the merge of those operations as they were written.
+// Otherwise they are assumed to have superseded the operations of these authors, and no others.
+func (e *Entry) Only(author func(actor string) bool) *Entry {
+	var kept []vectorclock.Dot
+	ops := make(map[vectorclock.Dot]Op)
+	for dot, op := range e.Ops() {
+		if author(dot.Actor) {
+			kept, ops[dot] = append(kept, dot), op
+		}
+	}
+	switch len(kept) {
+	case 0:
+		return nil
+	case e.Len():
+		return e
+	}
+	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
+
+	// Write the operations again, on top of those that they have superseded. The errors are
+	// impossible, because the dots come from a valid entry.
+	var superseded vectorclock.Clock
+	past, recorded := e.pastOf(author)
+	for dot := range e.Context().Dots() {
+		switch i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor }); {
+		case i >= 0:
+			dot.Count = kept[i].Count - 1
+		case recorded:
+			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])
+		case !author(dot.Actor):
+			continue
+		}
+		if dot.Count > 0 {
+			_, _ = superseded.Witness(dot, 0)
+		}
+	}
+	var part vectorclock.Siblings[Op]
+	for _, dot := range kept {
+		_, _ = part.Put(&superseded, dot.Actor, ops[dot])
+	}
+	return newEntry(e.id, part)
+}
