@@ -19,7 +19,7 @@ var checks = []check{
 		command: "go run ./membership/internal/sim/cmd -n 100000 -for 3h -json /dev/stdout",
 		shown:   "{seeds} clusters, {node hours} node-hours, {faults} faults"},
 	{name: "membership-forks",
-		what:    "They also do while two sides that evicted each other merge amid commands and faults, except for a [known failure](docs/internals/testing.md#known-failure)",
+		what:    "They also do while two sides that evicted each other merge amid commands and faults",
 		command: "go run ./membership/internal/sim/cmd -family forks -n 20000 -for 5h -json /dev/stdout",
 		shown:   "{seeds} forks, {violations} with a violation"},
 	{name: "membership-deployment",
