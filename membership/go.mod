@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20261229111635-453315cad741
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261229084529-489453c76a9c
+	github.com/clusterluck/clusterluck v0.0.0-20261230085503-cd94368154b4
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261230085503-cd94368154b4
 	github.com/zeebo/xxh3 v1.2.1
 )
 
