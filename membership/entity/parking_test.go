@@ -508,6 +508,30 @@ func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
 	})
 }
 
+// The new host gets no request, and reads the store before the pause is written.
+func TestPauseReachesAHostThatStartsMeanwhile(t *testing.T) {
+	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.drain("n2")
+		b.hosts["n2"].Close()
+		b.store.around(func(ctx context.Context, op storeOp, run func() error) error {
+			if op.writes() && strings.Contains(op.key, "pause") {
+				if err := spend(ctx, time.Second); err != nil {
+					return err
+				}
+			}
+			return run()
+		})
+		paused := make(chan error, 1)
+		operator := entity.Admin{Kernel: b.Node("n1").Kernel(), Node: "n1"}
+		go func() { paused <- operator.Pause(t.Context(), "account") }()
+		elapse(100 * time.Millisecond)
+		b.start(b.Node("n2"))
+		if err := <-paused; err != nil || !b.hosts["n2"].Stats().Paused {
+			t.Errorf("Pause = %v, and the new host is paused: %v", err, b.hosts["n2"].Stats().Paused)
+		}
+	})
+}
+
 func TestPauseNeedsHandlers(t *testing.T) {
 	withFixture(t, 1, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		a := entity.Admin{Kernel: f.Node("n1").Kernel(), Node: "n1"}

@@ -11,6 +11,12 @@ import (
 // toAllTimed forwards a request to every member, with the time that orders it among others.
 func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Reply, error) {
 	q.At = time.Now().UnixMicro()
+	r, err := g.toAll(ctx, event, q)
+	if err != nil || g.cluster.State().Registered { // a replica reads the decision before it delivers
+		return r, err
+	}
+	// A host that has started meanwhile may have missed the request, and read the previous decision.
+	// One that starts from now on reads the new one.
 	return g.toAll(ctx, event, q)
 }
 
