@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261230085512-38bab21abfcc
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261230085724-a71f6b2120a9
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261230085512-38bab21abfcc
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
