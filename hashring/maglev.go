@@ -51,9 +51,9 @@ type Maglev struct {
 // Each node gets a number of slots proportional to its weight, rounded, and at least
 // one.
 //
-// The table uses 2 bytes per slot, or 4 if there are more than 65,536 nodes. Building
-// it takes O(size log size) time on average, plus O(log nodes) per slot if the weights
-// differ.
+// The table uses 2 bytes per slot, or 4 if there are more than 65,536 nodes, and 16 bytes
+// per node. Building it takes O(size log size) time on average, plus O(log nodes) per slot
+// if the weights differ.
 //
 // The error wraps [ErrOptions] if size is invalid. For invalid nodes it wraps [ErrID],
 // [ErrDuplicate], [ErrWeight], [ErrMeta] or [ErrTooManyNodes], as with [New].

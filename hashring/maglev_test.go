@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -111,7 +112,8 @@ func TestMaglevManyNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := testenv.Heap() - before; got < (width-1)*size || got > (width+1)*size {
+		ids := n * 2 * strconv.IntSize / 8 // a string header for each node
+		if got := testenv.Heap() - before - ids; got < (width-1)*size || got > (width+1)*size {
 			t.Errorf("for %d nodes %d slots hold %d bytes, want %d each", n, size, got, width)
 		}
 		runtime.KeepAlive(nodes)
