@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20261230085503-cd94368154b4
+	github.com/clusterluck/clusterluck v0.0.0-20261230090507-6e21c659ee6c
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261230085503-cd94368154b4
 	github.com/zeebo/xxh3 v1.2.1
 )
