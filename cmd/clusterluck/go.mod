@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
-	github.com/clusterluck/clusterluck v0.0.0-20261230085526-83a0451c05da
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261230085734-bc063926aa99
-	github.com/clusterluck/clusterluck/observe v0.0.0-20261230085734-bc063926aa99
+	github.com/clusterluck/clusterluck v0.0.0-20261230091118-5871a3224470
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261230091118-5871a3224470
+	github.com/clusterluck/clusterluck/observe v0.0.0-20261230091118-5871a3224470
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261230085526-83a0451c05da
 	github.com/go-sql-driver/mysql v1.10.0
 	github.com/jackc/pgx/v5 v5.13.0
