@@ -108,9 +108,9 @@ func TestServeErrorsSuggestRemedy(t *testing.T) {
 		{"a token of two lines", []string{"--http-token-file", write("tokens", "0123456789abcdef\n0123456789abcdef\n")}, cli.ExitUsage, "must contain a single token"},
 		{"a certificate without its key", []string{"--tls-cert", cookie}, cli.ExitUsage, "must be used together"},
 		{"nothing to show to others", []string{"--tls-ca", certificates(t, "a") + "/ca.pem"}, cli.ExitUsage, "set --tls-cert"},
-		{"a negative retention time", []string{"--forget-after", "-1m"}, cli.ExitUsage, "invalid --forget-after -1m0s"},
-		{"a negative eviction time", []string{"--evict-after", "-1m"}, cli.ExitUsage, "invalid --evict-after -1m0s"},
-		{"a log that is none", []string{"--log-format", "xml"}, cli.ExitUsage, "use text or json"},
+		{"a negative retention time", []string{"--forget-after", "-1m"}, cli.ExitUsage, "--forget-after: got -1m0s, want 0 or more"},
+		{"a negative eviction time", []string{"--evict-after", "-1m"}, cli.ExitUsage, "--evict-after: got -1m0s, want 0 or more"},
+		{"a log that is none", []string{"--log-format", "xml"}, cli.ExitUsage, "want text or json"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -1,7 +1,6 @@
 // Package nodeconf parses a node's addresses, names its environment variables, and reads its
-// cookie, token and TLS files, in the formats of "clusterluck serve". That command and package
-// service both use it, so they accept the same settings. Most programs need only
-// service.FromEnv.
+// cookie, token and TLS files, in the formats of "clusterluck serve". Most programs need only
+// service.FromEnv, which builds a whole configuration from them.
 //
 // Files may be in UTF-8, or in UTF-16 with a byte order mark, and may have any line ends.
 package nodeconf

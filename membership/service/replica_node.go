@@ -81,10 +81,10 @@ func newReplica(ctx context.Context, store entity.Store, c membership.Config) (r
 func (r *replica) startMember(ctx context.Context, c membership.Config) (node *membership.Cluster, err error) {
 	addrs := []string{c.Addr}
 	if c.Addr == "" {
-		var e environment
-		addrs = e.replicaAddrs(&c, r.defaultHost)
-		if err := errors.Join(e.errs...); err != nil {
-			return nil, fmt.Errorf("%w%.0w", err, membership.ErrConfig)
+		env := environment()
+		addrs = env.replicaAddrs(&c, r.defaultHost)
+		if err := env.err(); err != nil {
+			return nil, err
 		}
 	}
 	for _, c.Addr = range addrs {

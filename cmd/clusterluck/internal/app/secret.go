@@ -11,23 +11,14 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// ReadCookies is nodeconf.ReadSecrets with the command's exit codes and advice.
-func ReadCookies(path string) ([]string, []byte, error) {
-	cookies, data, err := nodeconf.ReadSecrets(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
-	case err != nil:
-		return nil, nil, cli.Usagef("cookie: %w; clusterluck cookie new generates a cookie", err)
-	}
-	return cookies, data, nil
-}
-
 // ReadCookie returns the first cookie in a file, which is the one to dial with.
 func ReadCookie(path string) (string, error) {
-	cookies, _, err := ReadCookies(path)
-	if err != nil {
-		return "", err
+	cookies, _, err := nodeconf.ReadSecrets(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
+	case err != nil:
+		return "", cli.Usagef("cookie: %w; clusterluck cookie new generates a cookie", err)
 	}
 	return cookies[0], nil
 }

@@ -8,21 +8,13 @@ import (
 )
 
 // TLSFiles are the values of the TLS flags.
-type TLSFiles struct{ CA, Cert, Key string }
-
-// Paths returns the files in the form of package nodeconf.
-func (f TLSFiles) Paths() nodeconf.TLSFiles {
-	return nodeconf.TLSFiles{CA: f.CA, Cert: f.Cert, Key: f.Key}
-}
+type TLSFiles nodeconf.TLSFiles
 
 // Config returns the TLS configuration in the files, or nil if there are none.
 func (f TLSFiles) Config() (*tls.Config, error) {
-	c, err := f.Paths().Config(Dashed)
+	c, err := nodeconf.TLSFiles(f).Config(func(flag string) string { return "--" + flag })
 	if err != nil {
 		return nil, cli.Usagef("%w", err)
 	}
 	return c, nil
 }
-
-// Dashed returns the name of a flag as the user types it.
-func Dashed(flag string) string { return "--" + flag }

@@ -14,24 +14,38 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/service"
 )
 
-// serveFromEnv returns the node that serve would start, and its flags.
-func serveFromEnv() (c membership.Config, s *serveFlags, flags *pflag.FlagSet, err error) {
-	e, s := &app.Env{Now: time.Now, Getenv: os.Getenv, Stderr: io.Discard}, new(serveFlags)
+// configOf returns the configuration that serve reads from args and the environment, and its flags.
+func configOf(stderr io.Writer, args ...string) (c service.Config, flags *pflag.FlagSet, err error) {
+	e, s := &app.Env{Now: time.Now, Getenv: os.Getenv, Stderr: stderr}, new(serveFlags)
 	cmd := &cobra.Command{Use: "serve"}
 	s.register(cmd.Flags())
 	e.AddFlags(cmd.Flags())
-	if err = e.Accept(cmd); err == nil {
-		c, err = nodeConfig(e, s)
+	if err = errors.Join(cmd.ParseFlags(args), e.Accept(cmd)); err == nil {
+		c, err = s.config(e)
 	}
-	if err == nil && s.tokenFile != "" {
-		_, err = readToken(s.tokenFile)
+	return c, cmd.Flags(), err
+}
+
+func TestFlagsDescribeTheNode(t *testing.T) {
+	c, _, err := configOf(io.Discard, strings.Fields(`--id a --hostname= --port 9 --advertise db.example --ring r --zone z --data-dir d
+		--weight 7 --min-members 2 --no-relay --layout clusterluck --pfactor 4 --default-weight 5 --meet b@h:1 --meet dns+srv:db
+		--evict-after 5m --evict-quorum 3 --readmit --forget-after 1h --key short --allow-weak-cookie --leave-on-exit
+		--http off --http-token-file unused`)...)
+	want := membership.Config{
+		ID: "a", Addr: "0.0.0.0:9", Advertise: "db.example:0", Ring: "r", Zone: "z", Dir: "d", Weight: 7, MinMembers: 2, NoRelay: true,
+		Layout: membership.Layout{Rule: hashring.Clusterluck, Copies: 4, Weight: 5}, Join: []string{"h:1", "srv:db"},
+		Eviction:    membership.Eviction{After: 5 * time.Minute, Side: membership.QuorumStays, Quorum: 3, Readmit: true},
+		ForgetAfter: time.Hour, Cookie: "short", AllowWeakCookie: true, Logger: c.Node.Logger,
 	}
-	return c, s, cmd.Flags(), err
+	if err != nil || !c.Leave || !reflect.DeepEqual(c.Node, want) {
+		t.Errorf("got  %+v, Leave %v and %v\nwant %+v", c.Node, c.Leave, err, want)
+	}
 }
 
 // Package service promises to read every flag of serve from the environment, with the same result.
@@ -51,7 +65,7 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 		"advertise=db.example ring=r zone=z data-dir=d weight=0x10 min-members=2 no-relay=1",
 		"layout=clusterluck replicas=4 default-weight=5", "pfactor=4 rfactor=5 replicas=4",
 		"meet=b@10.0.0.8:1,dns+srv:db evict-after=5m readmit=true forget-after=1h leave-on-exit=true",
-		"http=off http-token-file=TOKEN log-format=json", "cookie-file=COOKIES", "key=short allow-weak-cookie=true", "insecure=true",
+		"http=off", "http-token-file=TOKEN log-format=json", "cookie-file=COOKIES", "key=short allow-weak-cookie=true", "insecure=true",
 		"evict-quorum=2", "evict-side=quorum evict-quorum=3", "evict-side=oldest", "evict-side=any", "evict-side=majority",
 
 		"! evict-side=lease", "! evict-side=quorum", "! evict-quorum=-1", "! evict-side=any evict-quorum=2",
@@ -68,7 +82,8 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 				covered[flag], name = true, settings.EnvName(flag)
 				t.Setenv(name, files.Replace(value))
 			}
-			want, s, _, serveErr := serveFromEnv()
+			s, _, serveErr := configOf(io.Discard)
+			want := s.Node
 			got, err := service.FromEnv()
 			if invalid {
 				if serveErr == nil || !errors.Is(err, membership.ErrConfig) || !strings.Contains(err.Error(), name) {
@@ -83,18 +98,15 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 				t.Errorf("got a %T, want a %T", got.Node.Logger.Handler(), want.Logger.Handler())
 			}
 			got.Node.Logger, want.Logger = nil, nil
-			if len(want.AcceptCookies) == 0 {
-				want.AcceptCookies = got.Node.AcceptCookies[:0] // nil or empty
-			}
 			if !reflect.DeepEqual(got.Node, want) {
 				t.Errorf("got  %+v\nwant %+v", got.Node, want)
 			}
-			if got.Leave != s.leaveOnExit || (got.Token == "") != (s.tokenFile == "") || (got.HTTP == "off") != (s.http == "off") {
+			if got.Leave != s.Leave || got.Token != s.Token || (got.HTTP == "off") != (s.HTTP == "off") {
 				t.Errorf("got %+v, want the equivalent of %+v", got, s)
 			}
 		})
 	}
-	_, _, flags, _ := serveFromEnv()
+	_, flags, _ := configOf(io.Discard)
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !covered[f.Name] {
 			t.Errorf("no case sets --%s: read it in service.FromEnv, and add one", f.Name)

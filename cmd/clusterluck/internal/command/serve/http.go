@@ -10,7 +10,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
-	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
 // A web is the HTTP listener of a node, and its token.
@@ -21,8 +20,8 @@ type web struct {
 }
 
 // listen opens the address of --http. If the default address is in use, as by another node on
-// this machine, it opens any free port instead.
-func listen(e *app.Env, s *serveFlags) (*web, error) {
+// this machine, it opens any free port instead. It generates a token if it needs one and gets none.
+func listen(e *app.Env, s *serveFlags, token string) (*web, error) {
 	if s.http == "off" {
 		return new(web), nil
 	}
@@ -33,11 +32,8 @@ func listen(e *app.Env, s *serveFlags) (*web, error) {
 	if err != nil {
 		return nil, cli.Usagef("--http: %w: choose a different address, or off", err)
 	}
-	w := &web{listener: l}
-	if s.tokenFile != "" {
-		w.file = s.tokenFile
-		w.token, err = readToken(s.tokenFile)
-	} else if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+	w := &web{listener: l, token: token, file: s.tokenFile}
+	if token == "" && !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		w.token = rand.Text()
 		if !cli.IsTerminal(e.Stderr) { // stderr is a log, which others may read
 			w.file, err = keepToken(s.dataDir, w.token)
@@ -82,13 +78,4 @@ func (w *web) announce(note func(string, ...any), page string) {
 		note("the live page is at %s?token=%s", page, w.token)
 		note("this token grants read access to the whole cluster; it is sent unencrypted, and changes at each start")
 	}
-}
-
-// readToken returns the HTTP bearer token in a file.
-func readToken(path string) (string, error) {
-	token, err := nodeconf.ReadToken(path)
-	if err != nil {
-		return "", cli.Usagef("--http-token-file: %w", err)
-	}
-	return token, nil
 }

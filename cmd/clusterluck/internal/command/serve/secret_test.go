@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
 const (
@@ -30,10 +31,10 @@ func TestSecretFilesSkipComments(t *testing.T) {
 		"comment in Latin-1":    "# g\xe9n\xe9r\xe9 par les op\xe9rateurs\n" + secret,
 	} {
 		path := textfiletest.File(t, text)
-		if got, _, err := app.ReadCookies(path); err != nil || len(got) != 1 || got[0] != secret {
+		if got, _, err := nodeconf.ReadSecrets(path); err != nil || len(got) != 1 || got[0] != secret {
 			t.Errorf("%s: cookies %q, error %v", name, got, err)
 		}
-		if got, err := readToken(path); err != nil || got != secret {
+		if got, err := nodeconf.ReadToken(path); err != nil || got != secret {
 			t.Errorf("%s: token %q, error %v", name, got, err)
 		}
 	}
@@ -59,13 +60,12 @@ func TestNodesAcceptTheUndecodedCookie(t *testing.T) {
 		{textfiletest.UTF16(binary.LittleEndian, "\ufeff"+comment+"\n"+cookie), ""},
 	} {
 		var stderr strings.Builder
-		e := &app.Env{Stderr: &stderr}
-		e.Target.CookieFile = textfiletest.File(t, tt.text)
 		want := []string{cookie}
 		if tt.old != "" {
 			want = append(want, tt.old)
 		}
-		got, err := ownCookies(e)
+		c, _, err := configOf(&stderr, "--cookie-file", textfiletest.File(t, tt.text))
+		got := append([]string{c.Node.Cookie}, c.Node.AcceptCookies...)
 		if err != nil || !slices.Equal(got, want) || strings.Contains(stderr.String(), "byte order mark") != (tt.old != "") {
 			t.Errorf("%q: got %q, error %v and note %q, want %q", tt.text, got, err, &stderr, want)
 		}
@@ -74,7 +74,7 @@ func TestNodesAcceptTheUndecodedCookie(t *testing.T) {
 
 func TestTokenInEveryEncoding(t *testing.T) {
 	for variant, text := range textfiletest.Variants("# comment\n0123456789abcdef\n") {
-		if token, err := readToken(textfiletest.File(t, text)); token != "0123456789abcdef" {
+		if token, err := nodeconf.ReadToken(textfiletest.File(t, text)); token != "0123456789abcdef" {
 			t.Errorf("%s: token %q, %v", variant, token, err)
 		}
 	}

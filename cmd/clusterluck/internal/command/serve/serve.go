@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"net"
 	"os/signal"
 	"syscall"
@@ -17,32 +16,19 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/membership/nodeconf"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/observe"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// serveFlags holds the values of the flags of serve.
+// serveFlags holds the flags of serve, and the values that it needs in addition to a service.Config.
 type serveFlags struct {
-	id, host, advertise string
-	ring, layout        string
-	replicas            int
-	defaultWeight       int
-	weight              int
-	minMembers          int
-	meet                []string
-	dataDir             string
-	zone                string
-	http, tokenFile     string
-	logFormat           string
-	evictAfter          time.Duration
-	evictSide           string
-	evictQuorum         int
-	forgetAfter         time.Duration
-	readmit             bool
-	leaveOnExit         bool
-	noRelay             bool
+	all *pflag.FlagSet
+
+	meet            []string
+	dataDir         string
+	http, tokenFile string
+	logFormat       string
 }
 
 const serveLong = `serve runs a node until it is interrupted. By default it listens on 127.0.0.1:7022, uses
@@ -76,29 +62,30 @@ func NewServeCommand(e *app.Env) *cobra.Command {
 	return cmd
 }
 
-// register defines the flags. service.FromEnv reads the same settings.
+// register defines the flags, which package service interprets.
 func (s *serveFlags) register(f *pflag.FlagSet) {
-	f.StringVar(&s.id, "id", "", "node ID, unique in its cluster (default --instance, or the host name)")
-	f.StringVar(&s.host, "host", "", "`host[:port]` to listen on (default --hostname and --port)")
-	f.StringVar(&s.advertise, "advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
-	f.StringVar(&s.ring, "ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
-	f.StringVar(&s.layout, "layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
-	f.IntVar(&s.replicas, "replicas", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
-	f.IntVar(&s.defaultWeight, "default-weight", 3, "weight of nodes that are not given one")
-	f.Int("pfactor", s.replicas, "alias of --replicas")
-	f.Int("rfactor", s.defaultWeight, "alias of --default-weight")
-	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --default-weight)")
+	s.all = f
+	f.String("id", "", "node ID, unique in its cluster (default --instance, or the host name)")
+	f.String("host", "", "`host[:port]` to listen on (default --hostname and --port)")
+	f.String("advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
+	f.String("ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
+	f.String("layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
+	replicas := f.Int("replicas", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
+	weight := f.Int("default-weight", membership.DefaultWeight, "weight of nodes that are not given one")
+	f.Int("pfactor", *replicas, "alias of --replicas")
+	f.Int("rfactor", *weight, "alias of --default-weight")
+	f.Int("weight", 0, "weight of this node (default --default-weight)")
 	f.StringSliceVar(&s.meet, "meet", nil, "seed `members` to join: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
-	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
+	f.Int("min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
-	f.StringVar(&s.zone, "zone", "", "failure domain of this node, such as a rack")
-	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which members that are down or stopped are removed (default never)")
-	f.StringVar(&s.evictSide, "evict-side", "", "`side` of a partition that may evict: majority, quorum, oldest or any (default majority, or quorum with --evict-quorum)")
-	f.IntVar(&s.evictQuorum, "evict-quorum", 0, "number of live members that may evict the others, instead of a majority")
-	f.DurationVar(&s.forgetAfter, "forget-after", 0, "time after which the ring forgets nodes that left or were evicted, if all members set it (default never)")
-	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
-	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
-	f.BoolVar(&s.noRelay, "no-relay", false, "use only direct connections, and do not relay for other members")
+	f.String("zone", "", "failure domain of this node, such as a rack")
+	f.Duration("evict-after", 0, "time after which members that are down or stopped are removed (default never)")
+	f.String("evict-side", "", "`side` of a partition that may evict: majority, quorum, oldest or any (default majority, or quorum with --evict-quorum)")
+	f.Int("evict-quorum", 0, "number of live members that may evict the others, instead of a majority")
+	f.Duration("forget-after", 0, "time after which the ring forgets nodes that left or were evicted, if all members set it (default never)")
+	f.Bool("readmit", false, "rejoin automatically after this node has been evicted")
+	f.Bool("leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
+	f.Bool("no-relay", false, "use only direct connections, and do not relay for other members")
 	f.StringVar(&s.http, "http", "127.0.0.1:7080", "`address` of the live page, health checks and metrics; \"off\" disables them")
 	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` containing the token for --http (default: a new token at each start)")
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
@@ -109,50 +96,48 @@ const stopTimeout = time.Second
 
 // serve runs a node until ctx ends.
 func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
-	node, err := nodeConfig(e, s)
+	c, err := s.config(e)
 	if err != nil {
 		return err
 	}
-	web, err := listen(e, s)
+	web, err := listen(e, s, c.Token)
 	if err != nil {
 		return err
 	}
 	note := e.Note
 	if s.logFormat == "json" { // then every line must be JSON
-		note = func(format string, args ...any) { node.Logger.Info(fmt.Sprintf(format, args...)) }
+		note = func(format string, args ...any) { c.Node.Logger.Info(fmt.Sprintf(format, args...)) }
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	started := false
 	err = service.Run(ctx, service.Config{
-		Node: node, Leave: s.leaveOnExit, Reload: onHangup(e, node, stop),
+		Node: c.Node, Leave: c.Leave, Reload: onHangup(e, c.Reload, stop),
 		HTTP: "off", Listener: web.listener, Token: web.token, Prefix: "/", Metrics: observe.Handler,
 		ShutdownDelay: -1, StopTimeout: stopTimeout,
-		OnListen: func(c *membership.Cluster, page string) {
+		OnListen: func(node *membership.Cluster, page string) {
 			started = true
-			note("node %q listens at %s", c.ID(), c.Addr())
+			note("node %q listens at %s", node.ID(), node.Addr())
 			web.announce(note, page)
-			go s.expect(ctx, c, node.Logger)
+			go s.expect(ctx, node, c.Node.Logger)
 		},
 	})
 	err = errors.Unwrap(err) // without the name of package service
 	switch {
 	case !started:
-		return explain(node, err)
+		return explain(c.Node, err)
 	case errors.Is(err, transport.ErrClosed):
 		return cli.Errorf(cli.ExitFailed, "the node stopped unexpectedly: see its log for the reason")
 	}
 	return err
 }
 
-// onHangup returns the handler of SIGHUP. It reloads the TLS and cookie files, and calls stop if
+// onHangup returns the handler of SIGHUP. It calls reload, and also calls stop if
 // the cause of the signal is that the terminal has closed.
-func onHangup(e *app.Env, node membership.Config, stop func()) func(context.Context, *membership.Cluster) {
+func onHangup(e *app.Env, reload func(context.Context, *membership.Cluster), stop func()) func(context.Context, *membership.Cluster) {
 	attached := cli.IsTerminal(e.Stdin) && !signal.Ignored(syscall.SIGHUP) // nohup ignores it
-	certs := nodeconf.TLSReloader{Files: e.Target.TLS.Paths(), Name: app.Dashed, Current: node.TLS}
 	return func(ctx context.Context, c *membership.Cluster) {
-		certs.Reload(c.Kernel().SetTLS, node.Logger)
-		reread(ctx, e, c, node.Logger)
+		reload(ctx, c)
 		// A shell may send the signal before its terminal is gone.
 		time.AfterFunc(time.Second, func() {
 			if attached && !cli.IsTerminal(e.Stdin) {
@@ -160,23 +145,6 @@ func onHangup(e *app.Env, node membership.Config, stop func()) func(context.Cont
 			}
 		})
 	}
-}
-
-// reread reloads the cookies from their file.
-func reread(ctx context.Context, e *app.Env, c *membership.Cluster, log *slog.Logger) {
-	cookies, err := ownCookies(e)
-	if err == nil && len(cookies) == 0 {
-		log.Warn("no cookie to reload: this node does not use one")
-		return
-	}
-	if err == nil {
-		err = c.SetCookies(ctx, cookies[0], cookies[1:]...)
-	}
-	if err != nil {
-		log.Error("keeping the previous cookies", "err", err)
-		return
-	}
-	log.Info("reloaded the cookies", "cookies", len(cookies))
 }
 
 // explain adds advice to the error of a node that did not start.

@@ -1,0 +1,237 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
+)
+
+// settings reads a node's settings by their flag names, and collects the errors.
+type settings struct {
+	lookup func(flag string) string // returns "" if the setting is absent
+	name   func(flag string) string // spells a setting in errors
+	log    io.Writer
+	store  *Store // if it is set, the node gets no default ID or cookie
+
+	read []string // the flags that were looked up
+	errs []error
+}
+
+// config reads all settings. The result is valid unless err reports otherwise.
+func (s *settings) config() Config {
+	c := Config{
+		Store: s.store,
+		Node:  s.node(), HTTP: s.text("http"), Leave: value(s, "leave-on-exit", false, strconv.ParseBool),
+		ShutdownDelay: s.duration("shutdown-delay"), DrainTimeout: s.duration("drain-timeout"),
+	}
+	if c.ShutdownDelay == 0 && s.text("shutdown-delay") != "" {
+		c.ShutdownDelay = -1
+	}
+	certs := s.tls()
+	c.Node.TLS = certs.Current
+	cookieFile := s.cookies(&c.Node)
+	c.Token = value(s, "http-token-file", "", nodeconf.ReadToken)
+	if s.store != nil {
+		c.Node.Addr = "" // it depends on the store
+		return c
+	}
+	c.Reload = func(ctx context.Context, node *membership.Cluster) {
+		certs.Reload(node.Kernel().SetTLS, node.Logger())
+		reloadCookies(ctx, node, cookieFile)
+	}
+	return c
+}
+
+// err returns the errors of all settings that were read.
+func (s *settings) err() error {
+	if err := errors.Join(s.errs...); err != nil {
+		return fmt.Errorf("%w%.0w", err, membership.ErrConfig)
+	}
+	return nil
+}
+
+func (s *settings) node() membership.Config {
+	c := membership.Config{
+		ID: cmp.Or(s.text("id"), s.text("instance")), Addr: s.addr(), Advertise: value(s, "advertise", "", nodeconf.Advertise),
+		Ring: s.text("ring"), Dir: s.text("data-dir"), Zone: s.text("zone"),
+		Weight: value(s, "weight", 0, parseInt), MinMembers: value(s, "min-members", 0, parseInt),
+		NoRelay:         value(s, "no-relay", false, strconv.ParseBool),
+		AllowWeakCookie: value(s, "allow-weak-cookie", false, strconv.ParseBool),
+		Insecure:        value(s, "insecure", false, strconv.ParseBool),
+		Layout: membership.Layout{
+			Rule:   value(s, "layout", hashring.V1, hashring.ParseLayout),
+			Copies: s.aliased("replicas", "pfactor", 2), Weight: s.aliased("default-weight", "rfactor", membership.DefaultWeight),
+		},
+		Eviction:    s.eviction(),
+		ForgetAfter: s.duration("forget-after"),
+		Logger:      slog.New(slog.NewTextHandler(s.log, nil)),
+	}
+	switch format := s.text("log-format"); format {
+	case "json":
+		c.Logger = slog.New(slog.NewJSONHandler(s.log, nil))
+	case "", "text":
+	default:
+		s.check("log-format", fmt.Errorf("got %.64q, want text or json", format))
+	}
+	if c.ID == "" && s.store == nil {
+		var err error
+		c.ID, err = os.Hostname()
+		s.check("id", err)
+	}
+	if meet := s.text("meet"); meet != "" {
+		for text := range strings.SplitSeq(meet, ",") {
+			_, seed := nodeconf.Seed(text)
+			c.Join = append(c.Join, seed)
+		}
+	}
+	return c
+}
+
+var evictionSides = map[string]membership.SplitBrain{
+	"": membership.MajorityStays, "majority": membership.MajorityStays,
+	"quorum": membership.QuorumStays, "oldest": membership.OldestStays, "any": membership.AnyStays,
+}
+
+func (s *settings) eviction() membership.Eviction {
+	side, quorum := s.text("evict-side"), value(s, "evict-quorum", 0, parseInt)
+	if side == "" && quorum != 0 {
+		side = "quorum"
+	}
+	rule, known := evictionSides[side]
+	switch {
+	case !known:
+		s.check("evict-side", fmt.Errorf("got %.64q, want majority, quorum, oldest or any", side))
+	case rule == membership.QuorumStays && quorum < 1:
+		s.check("evict-quorum", fmt.Errorf("got %d, want 1 or more for %s=quorum", quorum, s.name("evict-side")))
+	case rule != membership.QuorumStays && quorum != 0:
+		s.conflict("evict-quorum", "evict-side")
+	}
+	return membership.Eviction{
+		After: s.duration("evict-after"), Side: rule, Quorum: quorum, Readmit: value(s, "readmit", false, strconv.ParseBool),
+	}
+}
+
+// The defaults of the address to listen on.
+const (
+	loopback    = "127.0.0.1"
+	defaultPort = "7022"
+)
+
+// addr returns the address to listen on.
+func (s *settings) addr() string {
+	host, port := s.hostPort()
+	return net.JoinHostPort(cmp.Or(host, loopback), cmp.Or(port, defaultPort))
+}
+
+// replicaAddrs returns the addresses that a replica tries to listen on, and completes c.Advertise.
+func (s *settings) replicaAddrs(c *membership.Config, defaultHost func() string) []string {
+	c.Advertise = cmp.Or(c.Advertise, value(s, "advertise", "", nodeconf.Advertise))
+	host, port := s.hostPort()
+	if host == "" {
+		host = defaultHost()
+	}
+	addrs := []string{net.JoinHostPort(host, cmp.Or(port, defaultPort))}
+	forwarded := c.Advertise != "" && !strings.HasSuffix(c.Advertise, ":0") // to a port that must not change
+	if port == "" && !forwarded {
+		addrs = append(addrs, net.JoinHostPort(host, "0"))
+	}
+	return addrs
+}
+
+// hostPort returns the parts of the address to listen on, which may be empty. A host may include the port.
+func (s *settings) hostPort() (host, port string) {
+	port, from := s.text("port"), "port"
+	for _, flag := range []string{"hostname", "host"} {
+		h, p, err := net.SplitHostPort(s.text(flag))
+		switch {
+		case err != nil:
+			host = cmp.Or(strings.Trim(s.text(flag), "[]"), host)
+		case h == "":
+			s.check(flag, errors.New("want HOST or HOST:PORT, such as 10.0.0.7:7022 or [::1]:7022"))
+		case port != "" && port != p:
+			s.conflict(flag, from)
+		default:
+			host, port, from = h, p, flag
+		}
+	}
+	if port == "" {
+		return host, ""
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil {
+		s.check(from, fmt.Errorf("invalid port %.64q, want 0 to 65535", port))
+	}
+	return host, strconv.FormatUint(n, 10)
+}
+
+func (s *settings) tls() *nodeconf.TLSReloader {
+	files := nodeconf.TLSFiles{CA: s.text("tls-ca"), Cert: s.text("tls-cert"), Key: s.text("tls-key")}
+	config, err := files.Config(s.name)
+	s.errs = append(s.errs, err)
+	if config != nil && len(config.Certificates) == 0 {
+		s.check("tls-ca", fmt.Errorf("a node also needs its own certificate: set %s and %s", s.name("tls-cert"), s.name("tls-key")))
+	}
+	return &nodeconf.TLSReloader{Files: files, Name: s.name, Current: config}
+}
+
+func (s *settings) text(flag string) string {
+	s.read = append(s.read, flag)
+	return s.lookup(flag)
+}
+
+func (s *settings) duration(flag string) time.Duration {
+	d := value(s, flag, 0, time.ParseDuration)
+	if d < 0 {
+		s.check(flag, fmt.Errorf("got %v, want 0 or more", d))
+	}
+	return d
+}
+
+// aliased returns a number that has two names.
+func (s *settings) aliased(flag, alias string, unset int) int {
+	other := value(s, alias, unset, parseInt)
+	n := value(s, flag, other, parseInt)
+	if n != other && s.text(alias) != "" {
+		s.conflict(flag, alias)
+	}
+	return n
+}
+
+func (s *settings) conflict(flag, other string) {
+	s.check(flag, fmt.Errorf("conflicts with %s: set only one of them", s.name(other)))
+}
+
+func (s *settings) check(flag string, err error) {
+	if err != nil {
+		s.errs = append(s.errs, fmt.Errorf("%s: %w", s.name(flag), err))
+	}
+}
+
+// value parses a setting, or returns unset if it is absent.
+func value[T any](s *settings, flag string, unset T, parse func(string) (T, error)) T {
+	text := s.text(flag)
+	if text == "" {
+		return unset
+	}
+	v, err := parse(text)
+	s.check(flag, err)
+	return v
+}
+
+// parseInt accepts the same numbers as a flag.
+func parseInt(text string) (int, error) {
+	n, err := strconv.ParseInt(text, 0, 0)
+	return int(n), err
+}
