@@ -178,29 +178,62 @@ func (k *Kernel) dial(ctx context.Context, r route) (p *peer, err error) {
 		return err
 	}
 	s, err := session.Initiate(ctx, c, &local, r.id)
-	if p != nil {
-		defer p.unexpect()
-	}
 	if err != nil {
+		if p != nil {
+			p.unexpect()
+		}
 		return nil, err
 	}
 	l := newLink(k, p, s, c)
+	if r.id == "" {
+		return p, l.establishDetached(ctx, r)
+	}
+	return p, l.establish(ctx, r)
+}
+
+// establish starts a dialed link, and waits until the peer has accepted or rejected it.
+func (l *link) establish(ctx context.Context, r route) error {
+	defer l.peer.unexpect()
 	l.dialed, l.dial, l.agreed = r.addr, ctx, make(chan struct{})
 	l.carrier = r.carrier
-	p.join(l)
+	l.peer.join(l)
 	l.start()
 	select {
 	case <-l.agreed:
 		if r.carrier != nil {
-			k.spawn(func() { l.tendRelayed(r) })
+			l.k.spawn(func() { l.tendRelayed(r) })
 		}
-		return p, nil
+		return nil
 	case <-l.gone:
-		return nil, l.cause
+		return l.cause
 	case <-ctx.Done():
-		l.fail(fmt.Errorf("peer did not confirm the connection: %w", ctxError(ctx)))
-		return nil, l.cause
+		l.fail(errUnconfirmed(ctx))
+		return l.cause
 	}
+}
+
+// establishDetached is like establish, but ctx ends only the wait. The peer may already be
+// sending on the link, so a caller of [Kernel.Connect] that gives up must not break it.
+func (l *link) establishDetached(ctx context.Context, r route) error {
+	result := make(chan error, 1)
+	establish := func() {
+		ctx, cancel := context.WithTimeoutCause(l.k.ctx, dialTimeout, ErrTimeout)
+		defer cancel()
+		result <- l.establish(ctx, r)
+	}
+	if !l.k.spawn(establish) {
+		establish() // fails at once, since the kernel is closing
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return errUnconfirmed(ctx)
+	}
+}
+
+func errUnconfirmed(ctx context.Context) error {
+	return fmt.Errorf("peer did not confirm the connection: %w", ctxError(ctx))
 }
 
 // dialConfig returns this node's side of a handshake along r.
@@ -214,7 +247,8 @@ func (k *Kernel) dialConfig(r route) session.Local {
 // Connect dials addr and returns the ID of the node that listens there. Requests
 // can then be sent to that ID. If the node is already connected, the existing
 // connection is kept. Connect does not retry a failed dial, and uses no relay. If
-// the kernel closes in the meantime, the error wraps [ErrClosed].
+// the kernel closes in the meantime, the error wraps [ErrClosed]. If ctx ends after
+// the handshake, the connection may still be established.
 func (k *Kernel) Connect(ctx context.Context, addr string) (id string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

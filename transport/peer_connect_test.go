@@ -291,3 +291,34 @@ func TestConnectDoesNotWaitForADialOfTheFormerAddress(t *testing.T) {
 		}
 	})
 }
+
+// The dialed node sends as soon as it has accepted the connection, half a round trip before Connect knows.
+func TestCanceledConnectBreaksNoAcceptedConnection(t *testing.T) {
+	const latency = 10 * time.Millisecond
+	accepted := 0
+	for patience := latency; patience < 8*latency; patience += latency / 2 {
+		bubble(t, func(w *world) {
+			a := w.start("a", nil)
+			w.start("b", nil)
+			w.net.Set("a", "b", transporttest.Faults{DelayMin: latency, DelayMax: latency})
+			w.net.Set("b", "a", transporttest.Faults{DelayMin: latency, DelayMax: latency})
+			ctx, cancel := contextFor(w, patience)
+			defer cancel()
+			start := time.Now()
+			_, err := a.Connect(ctx, "b:1")
+			if took := time.Since(start); took > patience {
+				w.t.Errorf("Connect took %v, want at most %v", took, patience)
+			}
+			pass(10 * time.Second)
+			if err != nil {
+				accepted += len(w.seen("b", transport.LinkUp))
+			}
+			if down := w.seen("b", transport.LinkDown); len(down) > 0 {
+				w.t.Errorf("canceled after %v: %v", patience, down[0].Err)
+			}
+		})
+	}
+	if accepted == 0 {
+		t.Error("no Connect was canceled after its handshake")
+	}
+}

@@ -2,7 +2,6 @@ package session
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,12 +20,19 @@ import (
 // [ErrSelf], [ErrWrongNode], [ErrAuth], [ErrVersion], [ErrMalformed], [ErrNoEcho], [ErrTLS], or the
 // error of Admit, the connection or ctx.
 func Initiate(ctx context.Context, c net.Conn, l *Local, to string) (*Session, error) {
-	return guard(ctx, c, func() (*Session, error) {
+	s, err := guard(ctx, c, func() (*Session, error) {
 		ch, err := l.secure(ctx, c, true)
 		if err != nil {
 			return nil, err
 		}
 		return l.initiate(ch, to)
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The FIN lets the responder use the connection, so it is too late for ctx to close it.
+	return guard(context.WithoutCancel(ctx), c, func() (*Session, error) {
+		return s, s.writeEmpty(wire.RecordFin)
 	})
 }
 
@@ -93,12 +99,14 @@ func (l *Local) initiate(ch channel, to string) (*Session, error) {
 		// A FIN would make the responder treat the connection as an ordinary one.
 		return nil, ErrNoEcho
 	}
-	// Send the FIN even if the responder rejected this node. It proves that the first message was not
-	// a replay, so the responder does not count the failure against this address.
 	s := newSession(ch.records, ch.raw, peer, send, receive, l.rekeyEvery)
 	s.purpose = l.Purpose
-	err = s.writeEmpty(wire.RecordFin)
-	return s, cmp.Or(verdict, err)
+	if verdict != nil {
+		// Send the FIN although the responder rejected this node. It proves that the first message was not
+		// a replay, so the responder does not count the failure against this address.
+		_ = s.writeEmpty(wire.RecordFin)
+	}
+	return s, verdict
 }
 
 // checkAnswer verifies that the responder is the expected node, that it admitted this node, and that
