@@ -189,7 +189,7 @@ func TestBrowserShowsAFailingStore(t *testing.T) {
 		}
 	})()
 	b.until(problems+`.map(p => p.replace(/ on [^:]*/, '')).join() === "Kind cart: cannot use the store: disk <b>full; `+
-		`other hosts have taken the keys,Kind cart: the store's clock differs by 45 s"`, 30*time.Second)
+		`other hosts have taken the keys,Kind cart: the store's clock is up to 45 s behind"`, 30*time.Second)
 	b.until(`document.getElementById('entities').textContent.includes('queue\u00a0unknown')`, 10*time.Second)
 	b.quiet()
 }

@@ -156,7 +156,7 @@ func (d *desk) operate(store entity.Store) {
 	d.run(cli.ExitNotFound, "entity drop mail "+idOf("x"))
 	d.run(cli.ExitOK, "entity drop mail --to y", "dropped 1 message")
 	testenv.Must(postMail.Call(d.Context(), a.Node(), "k", "v"))
-	d.run(cli.ExitDegraded, "check", "2 of 2 registered replicas running", "1 parked row", "kind mail is paused")
+	d.run(cli.ExitDegraded, "check", "2 of 2 registered replicas running", "1 parked message", "kind mail: delivery is paused")
 	d.run(cli.ExitOK, "entity retry mail --all", "retried 1 row")
 	if got := m.sent.Load(); got != 0 {
 		d.Errorf("%d messages were delivered during the pause", got)

@@ -20,14 +20,14 @@ func TestCheckReportsParkedRowsAndPauses(t *testing.T) {
 		stats[i].Store(&membership.EntityStats{Kind: "mail", Store: true, Parked: 2})
 		n.ReportEntities(func() membership.EntityStats { return *stats[i].Load() })
 	}
-	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail has 2 parked rows: see clusterluck entity queue mail")
+	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail: 2 parked messages or alarms, waiting for a retry or a drop: see clusterluck entity queue mail")
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"parked":{"mail":2}`)
 	script(t, nodes[0], cli.ExitOK, "status", "kinds with parked messages or alarms: mail")
-	script(t, nodes[0], cli.ExitOK, "check --restart a", "2 parked rows", "a can restart now")
+	script(t, nodes[0], cli.ExitOK, "check --restart a", "2 parked messages", "a can restart now")
 
 	stats[0].Store(&membership.EntityStats{Kind: "mail", Store: true, Paused: true})
 	stats[1].Store(&membership.EntityStats{Kind: "mail", Store: true})
-	script(t, nodes[0], cli.ExitOK, "check", "paused kinds: mail", "kind mail is paused, except on b: ")
+	script(t, nodes[0], cli.ExitOK, "check", "paused kinds: mail", "kind mail: delivery is paused, except on b: ")
 	script(t, nodes[0], cli.ExitOK, "check -o ndjson", `"paused_kinds":["mail"]`)
 }
 

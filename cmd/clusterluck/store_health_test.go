@@ -22,7 +22,7 @@ func TestCommandsReportAFailingStore(t *testing.T) {
 	script(t, nodes[0], cli.ExitDegraded, "entity kinds", "cannot use the store", "messages and alarms unknown")
 
 	stats.Store(&membership.EntityStats{Kind: "cart", Store: true, Withdrawn: true, StoreClockOffset: -45 * time.Second})
-	script(t, nodes[0], cli.ExitOK, "check", "owns no keys", "the store's clock is 45s behind")
+	script(t, nodes[0], cli.ExitOK, "check", "owns no keys", "the store's clock is up to 45 s behind")
 	script(t, nodes[0], cli.ExitOK, "entity kinds", "has given up its keys", "the store's clock is 45s behind")
 }
 
@@ -37,10 +37,10 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 			n.ReportEntities(func() membership.EntityStats { return stats })
 		}
 	}
-	const outage = "kinds cart, order on a, b, c: cannot use the store: connection refused"
+	const outage = "kinds cart and order on a, b and c: cannot use the store: connection refused"
 	for line, phrases := range map[string][]string{
 		"status":       {outage},
-		"check":        {outage, "has waited for 1h0m0s: see clusterluck entity queue mail"},
+		"check":        {outage, "the oldest for 60 min: see clusterluck entity queue mail"},
 		"entity kinds": {outage, "undelivered messages: 7", "mail a store 2 ? 0", "mail (total) 6 ? 0"},
 		"entities":     {"mail 2 ? 0", "mail: undelivered messages: 7"},
 	} {
@@ -51,5 +51,15 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 				t.Errorf("%s prints %q %d times, want once:\n%s%s", line, want, n, stdout, stderr)
 			}
 		}
+	}
+}
+
+func TestCommandsHaveTheThresholdsOfThePage(t *testing.T) {
+	a := node(t, "a")
+	a.ReportEntities(func() membership.EntityStats {
+		return membership.EntityStats{Kind: "mail", LateAlarms: 1, OldestAlarm: 10 * time.Second, Waiting: 100}
+	})
+	for _, line := range []string{"check", "entity kinds"} {
+		script(t, a, cli.ExitOK, line, "kind mail: 1 late alarm, by up to 10 s", "kind mail on a: 100 calls waiting")
 	}
 }

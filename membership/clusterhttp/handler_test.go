@@ -432,5 +432,5 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 	check(`"type":"parked"`, "Kind mail: 2 parked messages or alarms")
 	check(`"type":"paused"`, "0 late alarms, 2 parked, paused")
 	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "order", Undeliverable: 1} })
-	check(`"type":"undeliverable"`, "release cannot handle some messages")
+	check(`"type":"undeliverable"`, "release cannot handle at least ")
 }

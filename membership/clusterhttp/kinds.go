@@ -15,8 +15,9 @@ type host struct {
 	membership.EntityStats
 	activity
 
-	inOutage          bool // a host of its kind, or on its member, cannot use its store
-	kindUndeliverable bool // a host of its kind has undeliverable messages
+	inOutage          bool     // a host of its kind, or on its member, cannot use its store
+	kindUndeliverable bool     // a host of its kind has undeliverable messages
+	kindUnpaused      []string // the members on which its kind is not paused
 }
 
 // A kindTotal describes a kind of entity across its hosts.
@@ -49,12 +50,15 @@ type kindTotal struct {
 	History []sample `json:"history"` // oldest first
 
 	activity
-	withdrawn bool // some host has given up its keys
+	withdrawn     bool // some host has given up its keys
+	undeliverable int
+	storeFaults   []string      // of each host that has one
+	clockOffset   time.Duration // the one that is farthest from zero
 }
 
 // totalOf adds up hosts of one kind.
 func totalOf(hosts []host) (t kindTotal) {
-	var storedMessages, storedAlarms, storedParked int
+	var storedMessages, storedAlarms, storedParked, storedUndeliverable int
 	var measured bool
 	for _, h := range hosts {
 		switch {
@@ -66,6 +70,12 @@ func totalOf(hosts []host) (t kindTotal) {
 			t.Hosts++
 		}
 		t.withdrawn = t.withdrawn || h.Withdrawn
+		if h.StoreFault != "" {
+			t.storeFaults = append(t.storeFaults, h.StoreFault)
+		}
+		if h.StoreClockOffset.Abs() > t.clockOffset.Abs() {
+			t.clockOffset = h.StoreClockOffset
+		}
 		t.Store = t.Store || h.Store
 		t.Active += h.Active
 		t.Dormant += h.Dormant
@@ -83,16 +93,19 @@ func totalOf(hosts []host) (t kindTotal) {
 			storedMessages = max(storedMessages, h.Messages)
 			storedAlarms = max(storedAlarms, h.LateAlarms)
 			storedParked = max(storedParked, h.Parked)
+			storedUndeliverable = max(storedUndeliverable, h.Undeliverable)
 			measured = measured || !h.BacklogUnknown
 		} else {
 			t.Messages += h.Messages
 			t.LateAlarms += h.LateAlarms
 			t.Parked += h.Parked
+			t.undeliverable += h.Undeliverable
 		}
 	}
 	t.Messages += storedMessages
 	t.LateAlarms += storedAlarms
 	t.Parked += storedParked
+	t.undeliverable += storedUndeliverable
 	t.BacklogUnknown = t.BacklogUnknown && !measured
 	if t.ongoing[calls] > 0 {
 		t.Mean = time.Duration(t.ongoing[busy] / t.ongoing[calls])
@@ -161,7 +174,9 @@ func (o *overview) shareCauses() {
 	}
 	for kind, hosts := range o.hosts {
 		undeliverable := slices.ContainsFunc(hosts, func(h host) bool { return h.Undeliverable > 0 })
+		unpaused := nodesOf(slices.DeleteFunc(slices.Clone(hosts), func(h host) bool { return h.Paused }))
 		for i, h := range hosts {
+			hosts[i].kindUnpaused = unpaused
 			hosts[i].kindUndeliverable = undeliverable
 			hosts[i].inOutage = kinds[kind] || nodes[h.node]
 		}

@@ -77,3 +77,28 @@ func TestCommandsAreSafeToPaste(t *testing.T) {
 		}
 	}
 }
+
+func TestDiagnoseCombinesHosts(t *testing.T) {
+	type stats = membership.EntityStats
+	for name, tt := range map[string]struct {
+		a, b stats
+		rows int
+		text string
+	}{
+		"parked in one store":        {stats{Store: true, Parked: 2}, stats{Store: true, Parked: 3}, 3, "3 parked"},
+		"parked in memory":           {stats{Parked: 2}, stats{Parked: 3}, 5, "5 parked"},
+		"undeliverable in one store": {stats{Store: true, Undeliverable: 3}, stats{Store: true, Undeliverable: 2}, 3, "at least 3 messages"},
+		"undeliverable in memory":    {stats{Undeliverable: 2}, stats{Undeliverable: 3}, 5, "at least 5 messages"},
+		"partial pause":              {stats{Paused: true}, stats{}, 0, "paused, except on b"},
+		"different clocks":           {stats{StoreClockOffset: time.Second}, stats{StoreClockOffset: -time.Minute}, 0, "up to 60 s behind"},
+		"different faults":           {stats{StoreFault: "disk\nfull"}, stats{StoreFault: "silent"}, 0, "disk full (clusterluck entity kinds"},
+		"old format":                 {stats{OldFormat: true}, stats{OldFormat: true}, 0, "upgrade-store"},
+	} {
+		got := Diagnose(nil, []membership.MemberEntities{
+			{Node: "a", Kinds: []stats{tt.a}}, {Node: "b", Kinds: []stats{tt.b}}, {Node: "c", Error: "down", StoreHealthUnknown: true},
+		})
+		if len(got) != 1 || got[0].Rows != tt.rows || !strings.Contains(got[0].Text, tt.text) {
+			t.Errorf("%s: got %+v, want one problem with %d rows and %q", name, got, tt.rows, tt.text)
+		}
+	}
+}

@@ -35,7 +35,7 @@ type state struct {
 	Entities    []membership.EntityStats `json:"entities"` // of this node
 
 	Unhosted []string    `json:"kinds_without_host,omitempty"`
-	Problems []problem   `json:"problems"` // of the entities on any member, the most severe first
+	Problems []Problem   `json:"problems"` // of the entities on any member, the most severe first
 	Kinds    []kindTotal `json:"kinds"`
 
 	Surveyed       time.Time     `json:"surveyed,omitzero"` // when the other members were asked

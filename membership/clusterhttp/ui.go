@@ -41,7 +41,7 @@ func urgentFirst(members []member) []member {
 }
 
 // distinctTexts returns the texts of some problems, with one for the kinds that share a problem.
-func distinctTexts(problems []problem) (texts []string) {
+func distinctTexts(problems []Problem) (texts []string) {
 	for _, p := range problems {
 		texts = append(texts, p.Text)
 	}

@@ -39,7 +39,7 @@ func WriteEntities(w io.Writer, kinds []membership.EntityStats) error {
 	if _, err := grid.WriteTo(w); err != nil {
 		return err
 	}
-	for _, line := range (Census{{Node: "this node", Kinds: kinds}}).StoreFaults() {
+	for _, line := range (Census{{Node: "this node", Kinds: kinds}}).Diagnose(nil).StoreFaults {
 		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (n *noteList) add(applies bool, format string, args ...any) {
 	}
 }
 
-// hostNotes describes one host. A fault of its store is left to [Census.StoreFaults].
+// hostNotes describes one host. A fault of its store is left to [Census.Diagnose].
 func hostNotes(k membership.EntityStats) []string {
 	var notes noteList
 	note := notes.add

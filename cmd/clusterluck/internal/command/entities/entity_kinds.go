@@ -2,6 +2,8 @@ package entities
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,7 +35,7 @@ use its store. A host of an older release shows ? for what it does not report.`,
 	return cmd
 }
 
-// printKinds prints the census, and fails if it is incomplete or a kind has no host.
+// printKinds prints the census and its problems. It fails if the census is incomplete or the cluster is degraded.
 func printKinds(ctx context.Context, e *app.Env, c *client.Client, format cli.Format) error {
 	all, err := c.Census(ctx)
 	if err != nil {
@@ -44,17 +46,22 @@ func printKinds(ctx context.Context, e *app.Env, c *client.Client, format cli.Fo
 		return err
 	}
 	census := append(report.Census{}, all...) // not nil, which JSON would show as null
-	if err := format.Answer(e.Stdout, census, census.Write); err != nil {
+	diagnosis := census.Diagnose(members)
+	write := func(w io.Writer) error {
+		if err := census.Write(w); err != nil || len(diagnosis.Notes()) == 0 {
+			return err
+		}
+		_, err := fmt.Fprintf(w, "\n%s\n", strings.Join(diagnosis.Notes(), "\n"))
+		return err
+	}
+	if err := format.Answer(e.Stdout, census, write); err != nil {
 		return err
 	}
 	var problems []string
 	if missing := census.Missing(); len(missing) > 0 {
 		problems = append(problems, "the counts are incomplete: "+strings.Join(missing, "; "))
 	}
-	for _, kind := range census.Unhosted(members) {
-		problems = append(problems, report.NoHost(kind))
-	}
-	problems = append(problems, census.StoreFaults()...)
+	problems = append(problems, diagnosis.Failures()...)
 	if len(problems) > 0 {
 		return cli.Errorf(cli.ExitDegraded, "%s", strings.Join(problems, "; "))
 	}

@@ -28,16 +28,10 @@ type checkReply struct {
 	Degraded bool              `json:"degraded"`
 	Nodes    []*report.Witness `json:"nodes"`
 	report.Placement
+	report.Diagnosis
 
-	Handoffs    []string `json:"handoffs,omitempty"` // descriptions of the unfinished handoffs
-	Unhosted    []string `json:"kinds_without_host,omitempty"`
-	StoreFaults []string `json:"store_faults,omitempty"` // descriptions of the stores' faults
-	Restart     *restart `json:"restart,omitempty"`
-
-	Parked map[string]int `json:"parked,omitempty"` // messages and alarms, by kind
-	Paused []string       `json:"paused_kinds,omitempty"`
-
-	Undeliverable map[string]int `json:"undeliverable,omitempty"` // messages, by kind
+	Handoffs []string `json:"handoffs,omitempty"` // descriptions of the unfinished handoffs
+	Restart  *restart `json:"restart,omitempty"`
 
 	EvictionBlocked string `json:"eviction_blocked,omitempty"` // the reason that one member gives
 
@@ -127,7 +121,7 @@ func restartFlag(cmd *cobra.Command, node *string, help string) {
 func (r *checkReply) census() (c report.Census) {
 	for _, w := range r.Nodes {
 		if len(w.Entities) > 0 {
-			c = append(c, membership.MemberEntities{Node: w.ID, Kinds: w.Entities, Outdated: !w.State.Drains})
+			c = append(c, membership.MemberEntities{Node: w.ID, Kinds: w.Entities, Outdated: !w.State.Drains, StoreHealthUnknown: !w.State.StoreHealth})
 		}
 	}
 	return c
@@ -150,12 +144,9 @@ func (r *checkReply) judgeRestart(node string) error {
 	return nil
 }
 
-// writeEntityNotes reports stores, handoffs, drains and the verdict on a restart.
+// writeEntityNotes reports problems, handoffs and the verdict on a restart.
 func (r *checkReply) writeEntityNotes(notes *strings.Builder) {
 	lines := r.Handoffs
-	if drained := r.census().Drained(); len(drained) > 0 {
-		lines = append(slices.Clone(lines), "draining or drained: "+report.List(drained))
-	}
 	switch {
 	case r.Restart == nil:
 	case r.Restart.Safe:
@@ -163,10 +154,7 @@ func (r *checkReply) writeEntityNotes(notes *strings.Builder) {
 	default:
 		lines = r.Restart.Risks
 	}
-	for _, kind := range r.Unhosted {
-		fmt.Fprintln(notes, report.NoHost(kind))
-	}
-	for _, line := range slices.Concat(r.StoreFaults, r.census().StoreNotes(), r.census().DeliveryNotes(), r.census().Delays(), lines) {
+	for _, line := range slices.Concat(r.Failures(), r.Notes(), lines) {
 		fmt.Fprintln(notes, line)
 	}
 }
@@ -198,11 +186,8 @@ func runCheck(ctx context.Context, e *app.Env, c *client.Client) (r checkReply, 
 	r.Nodes = slices.SortedFunc(maps.Values(known), func(a, b *report.Witness) int { return strings.Compare(a.ID, b.ID) })
 	r.judge(ctx, e, first)
 	r.Handoffs = r.census().Handoffs()
-	r.Unhosted = r.census().Unhosted(first.Listed)
-	r.StoreFaults = r.census().StoreFaults()
-	r.Undeliverable = r.census().Undeliverable()
-	r.Parked, r.Paused = r.census().Parked(), r.census().Paused()
-	r.Degraded = r.Degraded || len(r.Unhosted) > 0 || len(r.StoreFaults) > 0
+	r.Diagnosis = r.census().Diagnose(first.Listed)
+	r.Degraded = r.Degraded || len(r.Failures()) > 0
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return r, ctx.Err()
 	}

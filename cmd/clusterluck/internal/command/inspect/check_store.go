@@ -34,7 +34,7 @@ func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.For
 	}
 	census := report.Census{{Kinds: kinds}}
 	r := storeCheck{FromStore: true, Running: append([]string{}, running...), checkReply: checkReply{
-		Degraded: true, Nodes: []*report.Witness{}, Parked: census.Parked(), Paused: census.Paused(), Undeliverable: census.Undeliverable(),
+		Degraded: true, Nodes: []*report.Witness{}, Diagnosis: census.Diagnose(nil),
 	}}
 	var hosted []string
 	for _, replica := range db.Guest.Replicas() {
@@ -52,13 +52,13 @@ func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.For
 			r.Unhosted = append(r.Unhosted, k.Kind)
 		}
 	}
-	if err := format.Answer(e.Stdout, r, func(w io.Writer) error { return r.write(w, census) }); err != nil {
+	if err := format.Answer(e.Stdout, r, r.write); err != nil {
 		return err
 	}
 	return cli.Errorf(cli.ExitDegraded, "no replica responded")
 }
 
-func (r storeCheck) write(w io.Writer, census report.Census) error {
+func (r storeCheck) write(w io.Writer) error {
 	lines := []string{fmt.Sprintf("the database shows %d of %s running", len(r.Running), cli.Count(len(r.Nodes), "registered replica"))}
 	for _, n := range r.Nodes {
 		lines = append(lines, fmt.Sprintf("replica %s %s", cli.Line(n.ID+"@"+n.Addr), n.Error))
@@ -66,7 +66,7 @@ func (r storeCheck) write(w io.Writer, census report.Census) error {
 	for _, kind := range r.Unhosted {
 		lines = append(lines, fmt.Sprintf("kind %s has waiting messages or alarms, and no running replica", cli.Line(kind)))
 	}
-	lines = slices.Concat(lines, census.DeliveryNotes(), census.Delays())
+	lines = append(lines, r.Notes()...)
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
 }

@@ -46,12 +46,7 @@ type statusReply struct {
 	Members []memberStatus `json:"members"`
 	report.Placement
 
-	Unhosted    []string `json:"kinds_without_host,omitempty"`
-	StoreFaults []string `json:"store_faults,omitempty"` // in words, as check prints them
-
-	Parked        map[string]int `json:"parked,omitempty"`        // messages and alarms, by kind
-	Undeliverable map[string]int `json:"undeliverable,omitempty"` // messages, by kind
-	Paused        []string       `json:"paused_kinds,omitempty"`
+	report.Diagnosis
 }
 
 // NewStatusCommand returns the command status.
@@ -109,11 +104,7 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 	}
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
-	s.Unhosted = census.Unhosted(v.Listed)
-	s.StoreFaults = census.StoreFaults()
-	s.Parked = census.Parked()
-	s.Undeliverable = census.Undeliverable()
-	s.Paused = census.Paused()
+	s.Diagnosis = census.Diagnose(v.Listed)
 	shares := v.Shares()
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
