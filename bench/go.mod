@@ -9,25 +9,20 @@ require (
 	github.com/buraksezer/consistent v0.10.0
 	github.com/clusterluck/clusterluck v0.0.0
 	github.com/clusterluck/clusterluck/membership v0.0.0
-	github.com/containerd/ttrpc v1.2.10
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0
 	github.com/dgryski/go-maglev v0.0.0-20200611225407-8961b9b1b8e6
-	github.com/dgryski/go-mpchash v0.0.0-20200819201138-7382f34c4cd1
 	github.com/dgryski/go-rendezvous v0.0.0-20200823014737-9f7001d12a5f
 	github.com/edwingeng/doublejump/v2 v2.0.0
 	github.com/go-sql-driver/mysql v1.10.0
 	github.com/golang/groupcache v0.0.0-20241129210726-2c02b8208cf8
 	github.com/italypaleale/francis v0.1.0-beta.22
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/kkdai/maglev v0.2.0
 	github.com/lafikl/consistent v0.0.0-20220512074542-bdd3606bfc3e
 	github.com/nats-io/nats-server/v2 v2.12.15
 	github.com/nats-io/nats.go v1.52.0
-	github.com/nspcc-dev/hrw/v2 v2.0.2
 	github.com/riverqueue/river v0.51.3
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.3
 	github.com/serialx/hashring v0.0.0-20200727003509-22c0c7ab6b1b
-	github.com/uber/ringpop-go v0.10.0
 	github.com/vimeo/galaxycache v1.3.1
 	github.com/zeebo/xxh3 v1.2.1
 	github.com/zeromicro/go-zero v1.10.3
@@ -79,12 +74,9 @@ require (
 	github.com/antithesishq/antithesis-sdk-go v0.7.2-default-no-op // indirect
 	github.com/asynkron/gofun v0.0.0-20220329210725-34fed760f4c2 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
-	github.com/cactus/go-statsd-client/statsd v0.0.0-20191106001114-12b4e2b38748 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/clusterluck/clusterluck/transport v0.0.0
-	github.com/containerd/log v0.1.0 // indirect
 	github.com/dchest/siphash v1.2.2 // indirect
-	github.com/dgryski/go-farm v0.0.0-20240924180020-3414d57e47da // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/emirpasic/gods v1.18.1 // indirect
 	github.com/go-logr/logr v1.4.3 // indirect
@@ -118,10 +110,8 @@ require (
 	github.com/prometheus/procfs v0.21.1 // indirect
 	github.com/redis/go-redis/v9 v9.21.0
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
-	github.com/sirupsen/logrus v1.9.4 // indirect
 	github.com/spaolacci/murmur3 v1.1.0 // indirect
 	github.com/twmb/murmur3 v1.1.8 // indirect
-	github.com/uber-common/bark v1.3.0 // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	github.com/zeebo/errs v1.2.2 // indirect

@@ -12,7 +12,8 @@
 //	-nodes N     cluster size of the membership benchmarks; adds the benchmark "growth"
 //	-joins R     joins per second in that benchmark (default 10)
 //	-json        write JSON instead of a table
-//	-md FILE     also write the results, without the goals, into a Markdown file
+//	-md FILE     also write the results, without the goals, into a Markdown file, and the
+//	             other contenders' measurements into the directory data next to it
 //	-list        list the benchmarks and their goals without running them
 //
 // The table goes to standard output, and progress to standard error. The exit status
@@ -27,6 +28,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -296,6 +298,9 @@ func (c config) write(r report.Report, stdout io.Writer) error {
 		}
 		if doc, err = r.Splice(doc); err != nil {
 			return fmt.Errorf("-md: %s: %w", c.md, err)
+		}
+		if err := r.WriteData(filepath.Dir(c.md)); err != nil {
+			return fmt.Errorf("-md: %w", err)
 		}
 		if err := os.WriteFile(c.md, []byte(doc), 0o644); err != nil {
 			return fmt.Errorf("-md: %w", err)

@@ -10,7 +10,7 @@ import (
 func authzedPeer() Peer {
 	return Peer{
 		Name: "authzed", Module: "github.com/authzed/consistent",
-		Kind: Ring, Array: true,
+		Kind: Ring,
 		Note: "hash xxh3; sorts the whole ring for each node added",
 		New: func(nodes []string, points int, c Clock) (Placement, error) {
 			r, err := hashring.New(xxh3.Hash, uint16(points))

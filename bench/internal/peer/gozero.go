@@ -10,7 +10,7 @@ import (
 func goZeroPeer() Peer {
 	return Peer{
 		Name: "go-zero", Module: "github.com/zeromicro/go-zero",
-		Kind: Ring, Array: true,
+		Kind: Ring,
 		Note: "hash xxh3 instead of murmur3; sorts the whole ring for each node added",
 		New: func(nodes []string, points int, c Clock) (Placement, error) {
 			g := &goZero{hash.NewCustomConsistentHash(points, xxh3.Hash)}

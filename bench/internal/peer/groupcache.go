@@ -15,7 +15,7 @@ func xxh3Low(b []byte) uint32 { return uint32(xxh3.Hash(b)) }
 func groupcachePeer() Peer {
 	return Peer{
 		Name: "groupcache", Module: "github.com/golang/groupcache",
-		Kind: Ring, Array: true, Bulk: true,
+		Kind: Ring, Bulk: true,
 		Note: "hash xxh3, low 32 bits; no Remove; not safe for concurrent updates",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			m := group.New(points, xxh3Low)
@@ -46,7 +46,7 @@ func (g *groupcache) Add(id string) error {
 func galaxycachePeer() Peer {
 	return Peer{
 		Name: "galaxycache", Module: "github.com/vimeo/galaxycache",
-		Kind: Ring, Array: true, Bulk: true,
+		Kind: Ring, Bulk: true,
 		Note: "hash xxh3, low 32 bits; no Remove; not safe for concurrent updates",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			m := galaxy.New(points, xxh3Low)

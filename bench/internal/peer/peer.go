@@ -52,8 +52,6 @@ type Peer struct {
 	Name   string // as tables show it
 	Module string // module path; empty for our own baselines
 	Kind   Kind
-	// Array is set for a ring that keeps its points in one sorted array.
-	Array bool
 	// Bulk is set for a peer that takes all nodes in one call. The others are built node by node.
 	Bulk bool
 	// NodesMax is the largest number of nodes the peer is built with. 0 means
@@ -129,12 +127,12 @@ func (c Clock) each(nodes []string, add func(id string) error) error {
 func All() []Peer {
 	return []Peer{
 		clusterluckPeer(),
-		groupcachePeer(), galaxycachePeer(), serialxPeer(), ringpopPeer(),
+		groupcachePeer(), galaxycachePeer(), serialxPeer(),
 		authzedPeer(), stathatPeer(), goZeroPeer(),
 		textbookPeer(), lafiklPeer(), buraksezerPeer(),
-		mpchashPeer(), ourMaglevPeer(), maglevPeer(), kkdaiPeer(),
+		ourMaglevPeer(), maglevPeer(),
 		jumpPeer(), doublejumpPeer(),
-		ourRendezvousPeer(), scalarRendezvousPeer(), rendezvousPeer(), hrwPeer(),
+		ourRendezvousPeer(), scalarRendezvousPeer(), rendezvousPeer(),
 	}
 }
 

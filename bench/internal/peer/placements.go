@@ -3,11 +3,8 @@ package peer
 import (
 	"github.com/dgryski/go-jump"
 	"github.com/dgryski/go-maglev"
-	"github.com/dgryski/go-mpchash"
 	"github.com/dgryski/go-rendezvous"
 	"github.com/edwingeng/doublejump/v2"
-	kkdai "github.com/kkdai/maglev"
-	"github.com/nspcc-dev/hrw/v2"
 	"github.com/zeebo/xxh3"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -15,28 +12,6 @@ import (
 
 // The contenders in this file are not rings: they have no virtual nodes, and different costs for adding and removing nodes. They
 // are shown, but excluded from the goals.
-
-// mpchashPeer uses one point per node and 21 probes per key, which is about as even as 400 points per node.
-func mpchashPeer() Peer {
-	return Peer{
-		Name: "mpchash", Module: "github.com/dgryski/go-mpchash", Kind: Other, Bulk: true,
-		Note: "multi-probe: 1 point per node, 21 probes; immutable",
-		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
-			return &mpcHash{mpchash.New(nodes, xxh3.HashSeed, [2]uint64{1, 2}, 21)}, nil
-		},
-	}
-}
-
-type mpcHash struct{ m *mpchash.Multi }
-
-func (m *mpcHash) Owner(key string) string { return m.m.Hash(key) }
-
-func (m *mpcHash) Owners(keys []string) (n int) {
-	for _, k := range keys {
-		n += len(m.m.Hash(k))
-	}
-	return n
-}
 
 func ourMaglevPeer() Peer {
 	return Peer{
@@ -84,34 +59,6 @@ func (m *goMaglev) Owner(key string) string { return m.ids[m.t.Lookup(xxh3.HashS
 func (m *goMaglev) Owners(keys []string) (n int) {
 	for _, k := range keys {
 		n += len(m.ids[m.t.Lookup(xxh3.HashString(k))])
-	}
-	return n
-}
-
-// kkdaiPeer stores every node's permutation at 8 bytes per entry. That is 524 KB per node for a table of 65,537, so it is limited
-// to 100 nodes.
-func kkdaiPeer() Peer {
-	return Peer{
-		Name: "kkdai/maglev", Module: "github.com/kkdai/maglev", Kind: Other, Bulk: true, NodesMax: 100,
-		Note: "table of 65,537 entries, SipHash; 524 KB per node, so not built for more than 100",
-		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
-			m, err := kkdai.NewMaglev(nodes, 65537)
-			return &kkdaiMaglev{m}, err
-		},
-	}
-}
-
-type kkdaiMaglev struct{ m *kkdai.Maglev }
-
-func (m *kkdaiMaglev) Owner(key string) string {
-	id, _ := m.m.Get(key)
-	return id
-}
-
-func (m *kkdaiMaglev) Owners(keys []string) (n int) {
-	for _, k := range keys {
-		id, _ := m.m.Get(k)
-		n += len(id)
 	}
 	return n
 }
@@ -202,34 +149,4 @@ func (r *goRendezvous) Owners(keys []string) (n int) {
 func (r *goRendezvous) Add(id string) error {
 	r.r.Add(id)
 	return nil
-}
-
-// hrwPeer rehashes and sorts all nodes in place for every key, so it is limited to 100 nodes.
-func hrwPeer() Peer {
-	return Peer{
-		Name: "nspcc/hrw", Module: "github.com/nspcc-dev/hrw/v2", Kind: Other, Bulk: true, NodesMax: 100,
-		Note: "rendezvous; sorts all nodes for each key, so not built for more than 100",
-		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
-			h := &hrwSort{}
-			for _, id := range nodes {
-				h.nodes = append(h.nodes, hrw.WrapBytes([]byte(id)))
-			}
-			return h, nil
-		},
-	}
-}
-
-type hrwSort struct{ nodes []hrw.HashableBytes }
-
-func (h *hrwSort) Owner(key string) string {
-	hrw.Sort(h.nodes, hrw.WrapBytes([]byte(key)))
-	return string(h.nodes[0])
-}
-
-func (h *hrwSort) Owners(keys []string) (n int) {
-	for _, k := range keys {
-		hrw.Sort(h.nodes, hrw.WrapBytes(view(k)))
-		n += len(h.nodes[0])
-	}
-	return n
 }

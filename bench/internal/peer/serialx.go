@@ -10,7 +10,7 @@ import (
 func serialxPeer() Peer {
 	return Peer{
 		Name: "serialx", Module: "github.com/serialx/hashring",
-		Kind: Ring, Array: true, Bulk: true,
+		Kind: Ring, Bulk: true,
 		Note: "hash xxh3 instead of MD5; a change rebuilds the ring",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			weights := make(map[string]int, len(nodes))

@@ -7,7 +7,7 @@ import "stathat.com/c/consistent"
 func stathatPeer() Peer {
 	return Peer{
 		Name: "stathat", Module: "stathat.com/c/consistent",
-		Kind: Ring, Array: true,
+		Kind: Ring,
 		Note: "hash crc32, fixed; sorts the whole ring for each node added",
 		New: func(nodes []string, points int, c Clock) (Placement, error) {
 			r := consistent.New()

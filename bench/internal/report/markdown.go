@@ -41,15 +41,12 @@ func (r Report) Splice(doc string) (string, error) {
 // and the contenders. It omits the goals, which are for development; [Report.Text]
 // and [Report.JSON] include them. Only a group's main table has the caveats.
 func (r Report) Markdown(table string) string {
-	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row Row) bool { return row.table() != table })
+	rows := r.rowsOf(table)
 	described := descriptions(rows)
-	var results, others []string
+	var results []string
 	for _, row := range rows {
-		result, rest := row.markdown(described)
+		result, _ := row.markdown(described)
 		results = append(results, result)
-		if len(rest) > 0 {
-			others = append(others, "| "+row.Work+" | "+strings.Join(rest, "; ")+" |\n")
-		}
 	}
 	var b strings.Builder
 	section := func(head string, lines []string) {
@@ -66,9 +63,15 @@ func (r Report) Markdown(table string) string {
 	}
 	section("| benchmark | clusterluck | compared with | clusterluck is |\n|---|---|---|---|\n", results)
 	section("Notes:\n\n", notes(rows))
-	section("Further measurements:\n\n| benchmark | contenders |\n|---|---|\n", others)
+	if len(furtherRecords(rows)) > 0 {
+		fmt.Fprintf(&b, "\n[%s.csv](%s) has the other contenders' measurements.\n", table, dataFile(table))
+	}
 	section("| contender | kind | description |\n|---|---|---|\n", legend(described))
 	return b.String()
+}
+
+func (r Report) rowsOf(table string) []Row {
+	return slices.DeleteFunc(slices.Clone(r.Rows), func(row Row) bool { return row.table() != table })
 }
 
 // caveats apply to a group that has none of its own.
@@ -86,8 +89,8 @@ its range over rounds in which both ran in turn. A range that includes 1 shows n
 `
 
 // markdown returns the row's line in the table of results, and the contenders that
-// this line does not cover.
-func (r Row) markdown(described []Value) (result string, rest []string) {
+// this line does not cover. Those keep a note only if it is specific to the row.
+func (r Row) markdown(described []Value) (result string, rest []Value) {
 	peers := slices.Clone(r.Peers)
 	remark := func(p Value) string {
 		if slices.ContainsFunc(described, func(d Value) bool { return d.Name == p.Name && d.Note == p.Note }) {
@@ -114,13 +117,9 @@ func (r Row) markdown(described []Value) (result string, rest []string) {
 		other += " " + take(base)
 	}
 	for _, p := range peers {
-		switch note := remark(p); {
-		case !p.Value.None() && note != "":
-			rest = append(rest, p.Name+" "+r.ranged(p)+", *"+note+"*")
-		case !p.Value.None():
-			rest = append(rest, p.Name+" "+r.ranged(p))
-		case note != "":
-			rest = append(rest, p.Name+" *"+note+"*")
+		p.Note = remark(p)
+		if !p.Value.None() || p.Note != "" {
+			rest = append(rest, p)
 		}
 	}
 	return fmt.Sprintf("| %s | %s | %s | %s |\n", r.Work, ours, other, r.quotient(base)), rest

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -157,19 +159,28 @@ func TestMarkdownDescribesEachContenderOnce(t *testing.T) {
 	var r report.Report
 	for i, note := range []string{"uses a tree", "uses a tree", "stopped early"} {
 		row := report.NewRow(fmt.Sprint("row", i), "ns")
+		row.Group = "ring"
 		row.Ours, row.Note = 1, "warm cache"
 		row.Add("ours", "this project", series("ring", 1, 1, 3))
 		row.Add("plain", note, series("lib", 4, 5, 6))
 		row.Add("alternative", "uses a tree; TLS", series("lib tls", 7))
 		r.Rows = append(r.Rows, row)
 	}
-	text := r.Markdown("")
+	dir := t.TempDir()
+	if err := r.WriteData(dir); err != nil {
+		t.Fatal(err)
+	}
+	data, err := os.ReadFile(filepath.Join(dir, "data", "ring.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := r.Markdown("ring") + string(data)
 	for _, want := range []string{
 		"this project", "uses a tree", "as lib; TLS", "- row0; row1; row2: warm cache.",
-		"| row0 | 1 ns (1-3) | - | - |", "| row0 | lib 5 ns (4-6); lib tls 7 ns |", "| row2 | lib 5 ns (4-6), *stopped early*; lib tls 7 ns |",
+		"| row0 | 1 ns (1-3) | - | - |", "(data/ring.csv)", "row0,lib,5,4,6,ns,\nrow0,lib tls,7,7,7,ns,\n", "row2,lib,5,4,6,ns,stopped early\n",
 	} {
 		if n := strings.Count(text, want); n != 1 {
-			t.Errorf("page has %q %d times, want once:\n%s", want, n, text)
+			t.Errorf("the page and its data have %q %d times, want once:\n%s", want, n, text)
 		}
 	}
 }
@@ -187,7 +198,7 @@ func TestSpliceKeepsWhatIsOutsideTheMarkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| owner | alternative 2 ns (1-3) |"} {
+	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| owner | ", ".csv)"} {
 		if !strings.Contains(again, want) {
 			t.Errorf("document lacks %q:\n%s", want, again)
 		}

@@ -10,9 +10,6 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// line is the size of a cache line, which is all that a lookup reads of a bucket.
-const line = 64
-
 // HotBytes returns the size of the part of a snapshot that lookups read: the buckets' cache lines and the bitmap of stale ones.
 // Package hashring does not export that, so HotBytes uses reflection, and fails if the layout has changed.
 func HotBytes(s *hashring.Snapshot) (int, error) {

@@ -44,17 +44,10 @@ func (b *bench) update(what string, times float64) report.Work {
 		}
 		row := report.NewRow(name, "ms")
 		o := judge(&row, of, all)
-		var arrays []measure.Series
-		for i, m := range of {
-			if m.Array {
-				arrays = append(arrays, all[i])
-			}
-		}
-		row.Against(times, o.ours, arrays)
-		row.Note = "only libraries that keep their points in an array count; ringpop, which uses a tree, is in the second table"
+		row.Against(times, o.ours, o.rivals)
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("array alternative/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
 // change returns the action that adds or removes extra nodes. A peer that supports removal loses the added nodes before the next

@@ -104,7 +104,7 @@ func All() []System {
 	orderpb.Register()
 	return slices.Concat(
 		[]System{genServer(), resolvedHandle(), inlineServer(), borrowingHandler(), channel(), pingPong(), multiplexed()},
-		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), protoActor(),
+		netRPC(), grpcUnary(), grpcStream(), drpcPool(), natsServer(), protoActor(),
 	)
 }
 

@@ -23,7 +23,7 @@ func named(names ...string) func(*rig) bool {
 func three() []*rig {
 	return []*rig{
 		{name: "genserver", kind: system.Ours}, {name: floorName, kind: system.Floor},
-		{name: "nats", kind: system.Rival}, {name: "ttrpc", kind: system.Rival},
+		{name: "nats", kind: system.Rival}, {name: "drpc", kind: system.Rival},
 	}
 }
 
@@ -69,9 +69,9 @@ func TestTurnsOmitFailedAlternatives(t *testing.T) {
 	}
 	row := fill("work", "us", results, 0, floorName, rivals)
 	row.row.Against(1, row.ours, row.rivals)
-	if row.row.Status != report.MetInPart || row.row.Rival != "ttrpc" || !strings.Contains(row.row.Peers[2].Note, "broken") ||
+	if row.row.Status != report.MetInPart || row.row.Rival != "drpc" || !strings.Contains(row.row.Peers[2].Note, "broken") ||
 		row.row.Note != "failed or not installed, so not counted: nats" {
-		t.Errorf("row is %+v, want met in part against ttrpc, and why nats is out", row.row)
+		t.Errorf("row is %+v, want met in part against drpc, and why nats is out", row.row)
 	}
 	if _, err := fail("genserver"); err == nil {
 		t.Error("ours failed, and there is no error")
@@ -80,7 +80,7 @@ func TestTurnsOmitFailedAlternatives(t *testing.T) {
 
 // A rate is compared with the highest among the alternatives that the goal selects.
 func TestRatesAreJudgedAgainstTheFastest(t *testing.T) {
-	rates := map[string][]float64{"genserver": {30, 60}, floorName: {90, 90}, "nats": {10, 20}, "ttrpc": {20, 20}}
+	rates := map[string][]float64{"genserver": {30, 60}, floorName: {90, 90}, "nats": {10, 20}, "drpc": {20, 20}}
 	b, i := &bench{env: env(2)}, make(map[string]int)
 	results, err := b.turns(three(), func(r *rig) ([]float64, error) {
 		i[r.name]++
@@ -91,8 +91,8 @@ func TestRatesAreJudgedAgainstTheFastest(t *testing.T) {
 	}
 	all := fill("work", "k/s", results, 0, floorName, rivals)
 	all.faster(2.5)
-	if r := all.row; r.Rival != "ttrpc" || r.RivalValue != 20 || r.Ratio != 2.25 || r.RatioLow != 1.5 || r.RatioHigh != 3 || r.Status != report.Missed || r.Floor != 90 {
-		t.Errorf("row is %+v, want 2.25x (1.5-3) of ttrpc, missed", r)
+	if r := all.row; r.Rival != "drpc" || r.RivalValue != 20 || r.Ratio != 2.25 || r.RatioLow != 1.5 || r.RatioHigh != 3 || r.Status != report.Missed || r.Floor != 90 {
+		t.Errorf("row is %+v, want 2.25x (1.5-3) of drpc, missed", r)
 	}
 	some := fill("work", "k/s", results, 0, floorName, named("nats"))
 	some.faster(3)
