@@ -7,7 +7,7 @@
 # change that no test noticed, with its line, and the counts. A change that does not compile,
 # or after which a test does not end, is neither noticed nor missed: the one is not viable, the
 # other timed out. It exits with 1 if fewer than nine of ten of the rest are noticed.
-# Tests in other packages, such as fuzz/, do not count. survivors.tsv lists the accepted survivors.
+# Tests in other packages, such as fuzz/, do not count.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [ $# -gt 0 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2 && exit 2; }

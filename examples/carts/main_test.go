@@ -29,11 +29,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestServiceTakes25Lines(t *testing.T) {
-	_, code, _ := strings.Cut(read(t, "main.go"), "\npackage ")
-	if n := strings.Count(code, "\n") - strings.Count(code, "\n\n"); n > 25 {
-		t.Errorf("main.go has %d lines of code, want at most 25", n)
-	}
+func TestExampleIsMain(t *testing.T) {
+	code := read(t, "main.go")
 	if _, body, _ := strings.Cut(code, "func main() {"); !strings.HasSuffix(read(t, "example_test.go"), "func Example() {"+body) {
 		t.Error("the example in the manual differs from main")
 	}

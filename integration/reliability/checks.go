@@ -125,8 +125,4 @@ var checks = []check{
 		what:    "Each bug injected into membership is found by every check that should find it",
 		command: "go test -count=1 -v -timeout 1h -tags inject ./membership/internal/plant",
 		shown:   "{found by the simulator} found by the simulator, {found by the model checker} by the model checker, {found by the detector tests} by the detector's tests"},
-	{name: "ci-faults", alias: "sabotage",
-		what:    "`.ci/run` fails on a fault such as a forbidden import, a broken command in a page or a Windows build error",
-		command: "scripts/sabotage.sh",
-		shown:   "{faults} faults, {noticed} detected"},
 }

@@ -93,7 +93,7 @@ const usage = `
 
 ` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
 The simulator draws a new range of seeds, unless its last run failed: it then repeats that range. The ledger has the first seed.
-[CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults.
+[CI](docs/internals/testing.md#tiers) runs shorter versions of every check.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.
 The checks on MySQL and Vitess likewise need the programs that ` + "`.ci/run mysql vitess`" + ` installs.
 These are the commands, with their running times on two shared cores:
