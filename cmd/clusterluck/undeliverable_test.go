@@ -15,7 +15,7 @@ func TestCheckReportsUndeliverableMessages(t *testing.T) {
 		})
 	}
 	script(t, nodes[0], cli.ExitOK, "status", "kinds with undeliverable messages: mail")
-	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail has at least 6 messages", "clusterluck entity queue mail")
+	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail: the receiver's release cannot handle at least 6 messages", "clusterluck entity queue mail")
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"undeliverable":{"mail":6}`)
 	script(t, nodes[0], cli.ExitOK, "check --restart a", "a can restart now")
 }

@@ -2,8 +2,6 @@ package entities
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -46,16 +44,14 @@ func printKinds(ctx context.Context, e *app.Env, c *client.Client, format cli.Fo
 		return err
 	}
 	census := append(report.Census{}, all...) // not nil, which JSON would show as null
-	diagnosis := census.Diagnose(members)
-	write := func(w io.Writer) error {
-		if err := census.Write(w); err != nil || len(diagnosis.Notes()) == 0 {
-			return err
-		}
-		_, err := fmt.Fprintf(w, "\n%s\n", strings.Join(diagnosis.Notes(), "\n"))
+	if err := format.Answer(e.Stdout, census, census.Write); err != nil {
 		return err
 	}
-	if err := format.Answer(e.Stdout, census, write); err != nil {
-		return err
+	diagnosis := census.Diagnose(members)
+	if format == cli.Table {
+		for _, line := range diagnosis.Notes() {
+			e.Note("%s", line) // on standard error, since scripts read the rows
+		}
 	}
 	var problems []string
 	if missing := census.Missing(); len(missing) > 0 {
