@@ -138,3 +138,9 @@ func All() []Peer {
 
 // view returns the bytes of key without copying them. They must not be modified.
 func view(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }
+
+// A member is a node ID in the form that authzed and buraksezer take.
+type member string
+
+func (m member) Key() string    { return string(m) }
+func (m member) String() string { return string(m) }
