@@ -79,7 +79,7 @@ func (b txBackend) Commit(ctx context.Context, c store.Commit) (uint64, error) {
 	return b.store.Commit(ctx, Commit{
 		Kind: b.kind, Key: c.Key, Old: c.Old, State: c.State, Meta: c.Meta,
 		SetAlarm: c.SetAlarm, Alarm: c.Alarm.Time(), Send: send, Consume: c.Consume,
-		SetDocument: c.SetDocument, Document: c.Document,
+		SetDocument: c.SetDocument, Document: c.Document, OmitRecord: c.OmitRecord,
 	})
 }
 

@@ -41,7 +41,6 @@ func (b *batch) apply() error {
 		return err
 	}
 	var now int64
-	needsTime := func(w *storage.Write) bool { return w.Old == 0 || len(w.State) == 0 || len(w.Send) > 0 }
 	if slices.ContainsFunc(b.writes, needsTime) {
 		var err error
 		if now, err = b.now(string(b.writes[0].ID[:])); err != nil {
@@ -55,6 +54,12 @@ func (b *batch) apply() error {
 		return err
 	}
 	return b.writeQueue(now)
+}
+
+// needsTime reports whether w stores the server's time, which costs a round trip.
+func needsTime(w *storage.Write) bool {
+	createsOrDeletes := !w.OmitRecord && (w.Old == 0 || len(w.State) == 0)
+	return createsOrDeletes || len(w.Send) > 0
 }
 
 func (b *batch) lockStates() error {
@@ -174,6 +179,7 @@ func (b *batch) writeStates(now int64) error {
 			r.Deleted = time.UnixMicro(now)
 		}
 		switch row := stateValues(w.ID[:], &r); {
+		case w.OmitRecord: // lockStates has found no row, so this write precedes any that creates one
 		case w.Old == 0:
 			created = append(created, row)
 		case w.Swap:

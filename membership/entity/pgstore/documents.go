@@ -56,7 +56,7 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 	}
 	script := strings.ReplaceAll(documentsSQL, defaultTable, t.name)
 	if complete {
-		err = t.revise(ctx, s.pool, documentsFunction, script)
+		err = t.revise(ctx, s.pool, documentsFunction, documentsRevision, script)
 	} else {
 		err = t.runScript(ctx, s.pool.SQL, script)
 	}

@@ -10,6 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
+// maxLoneState is the size above which the function in schema.sql is cheaper than a plain statement, because
+// it compresses with lz4, and does not rewrite an unchanged state.
+const maxLoneState = 16 << 10
+
 // loneStatements holds plain SQL for the most common commits that have a batch to themselves. It
 // costs the server much less than the function in schema.sql, and must have the same effects.
 type loneStatements struct{ commitOne, commitAlarm, commitSend string }
@@ -40,7 +44,7 @@ func newLoneStatements(fill func(string) string, intended string) loneStatements
 // lone returns the plain statement for w with its arguments, or "" if there is none. A write that
 // deletes from the queue has none, because only the function's settings make that use the index.
 func (s *statements) lone(w *storage.Write) (statement string, args []any) {
-	if w.Swap || w.SetDocument || delays(w) || len(w.Consume) > 0 {
+	if w.Swap || w.SetDocument || delays(w) || len(w.Consume) > 0 || w.OmitRecord || len(w.State) > maxLoneState {
 		return "", nil
 	}
 	args = []any{w.ID[:], []byte(w.Kind), []byte(w.Key), int64(w.Old), blob(w.State), blob(w.Meta), s.tag}

@@ -68,6 +68,11 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 	t := s.table
+	if has.OldFunction { // NewTx has tried, but tolerates a refusal
+		if err := t.runScript(ctx, db, t.migration(storage.TablesFile)); err != nil {
+			return fmt.Errorf("%s: %w", storage.TablesFile, err)
+		}
+	}
 	if err := t.runScript(ctx, db, t.migration(storage.StatusFile)); err != nil {
 		return fmt.Errorf("%s: %w", storage.StatusFile, err)
 	}
@@ -157,8 +162,9 @@ func (s *TxStore) detect(ctx context.Context) (storage.Schema, error) {
 	const query = `SELECT
 		EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = 'pos'),
 		EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass($1) AND indexrelid = to_regclass($2) AND indisvalid),
-		coalesce(has_table_privilege(to_regclass($3), 'SELECT'), false)`
+		coalesce(has_table_privilege(to_regclass($3), 'SELECT'), false),
+		NOT EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc($4) AND ` + revision + ` >= $5)`
 	return storage.QueryOne(ctx, s.pool, func(rows *sql.Rows, has *storage.Schema) error {
-		return rows.Scan(&has.Status, &has.Index, &has.Requests)
-	}, query, s.table.quoted("_queue"), s.table.quoted("_queue_pos"), s.table.quoted("_requests"))
+		return rows.Scan(&has.Status, &has.Index, &has.Requests, &has.OldFunction)
+	}, query, s.table.quoted("_queue"), s.table.quoted("_queue_pos"), s.table.quoted("_requests"), s.table.quoted("_commit_v1"), commitRevision)
 }

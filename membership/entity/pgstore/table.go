@@ -187,12 +187,21 @@ func (t table) extend(ctx context.Context, p *storage.DB) error {
 	})
 }
 
-// revise replaces a function that has no revision number with the first one in a script. That needs no lock
-// on the tables. The earlier functions write the same rows, so a role that does not own one keeps using it.
-func (t table) revise(ctx context.Context, p *storage.DB, function, script string) error {
-	const query = `SELECT prosrc NOT LIKE '%-- Revision %' AND pg_has_role(proowner, 'USAGE') AND has_schema_privilege(n.oid, 'CREATE')
+// The revisions of the functions that this package installs.
+const (
+	commitRevision    = 3
+	documentsRevision = 2
+)
+
+// revision is the revision of a row of pg_proc. The first had no comment.
+const revision = `coalesce(substring(prosrc FROM '-- Revision ([0-9]+)')::int, 1)`
+
+// revise replaces an earlier revision of a function with the first one in a script. That needs no lock
+// on the tables. The earlier revisions are only less efficient, so a role that does not own one keeps using it.
+func (t table) revise(ctx context.Context, p *storage.DB, function string, latest int, script string) error {
+	const query = `SELECT ` + revision + ` < $3 AND pg_has_role(proowner, 'USAGE') AND has_schema_privilege(n.oid, 'CREATE')
 		FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname::text = $1 AND proname::text = $2`
-	outdated, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.schema, t.name+function)
+	outdated, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.schema, t.name+function, latest)
 	if err != nil || !outdated {
 		return err
 	}

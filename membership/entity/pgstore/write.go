@@ -86,7 +86,10 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool
 			r.add(w, len(w.Meta))
 			r.data = append(r.data, w.Meta...)
 		}
-		if w.Old == 0 {
+		switch {
+		case w.OmitRecord:
+			fresh.add(n, w.Kind, w.Key, `,"omit":true`)
+		case w.Old == 0:
 			fresh.add(n, w.Kind, w.Key, ``)
 		}
 		for _, id := range w.Consume {

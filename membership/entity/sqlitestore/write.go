@@ -76,6 +76,8 @@ func (s *Store) writeRow(tx *transaction, w *storage.Write, now int64) (version 
 	var written bool
 	version = w.Old + 1
 	switch {
+	case w.OmitRecord:
+		written, err = tx.test(s.sql.absent, kind, key)
 	case w.Old == 0:
 		if !w.Swap {
 			version = uint64(max(1, now)) // keeps versions growing across a purge

@@ -55,6 +55,8 @@ var checks = []struct {
 	{"OverlappingReads", checkOverlappingReads},
 	{"Records", optional(checkRecords)},
 	{"Atomicity", optional(checkAtomicity)},
+	{"OmittedRecords", optional(checkOmittedRecords)},
+	{"CompetingJobs", optional(checkCompetingJobs)},
 	{"InvalidCommits", optional(checkInvalidCommits)},
 	{"Alarms", optional(checkAlarms)},
 	{"Delivery", optional(checkDelivery)},

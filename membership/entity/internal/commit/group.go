@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -272,6 +273,7 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 		w.SetDocument = true
 		w.Document = g.last.Document.JSON
 	}
+	w.OmitRecord = needsNoRecord(&w)
 	version, err := c.persist(ctx, w, g.work)
 	if err != nil {
 		return err
@@ -285,6 +287,13 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 		c.mode.Sent(g.send)
 	}
 	return nil
+}
+
+// needsNoRecord reports whether w would only create an empty record. The removal of its messages then does the
+// work of the version: it lets w take effect at most once.
+func needsNoRecord(w *store.Commit) bool {
+	empty := len(w.State) == 0 && dedup.IsEmpty(w.Meta) && !w.SetAlarm && !w.SetDocument
+	return empty && w.Old == 0 && len(w.Consume) > 0
 }
 
 // persist writes the result of some work. While the store fails, it repeats the write for up to a quarter of

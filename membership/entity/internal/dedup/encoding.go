@@ -76,6 +76,9 @@ func (m *Meta) Encode() ([]byte, error) {
 	return wire.AppendBody(nil, all, nil)
 }
 
+// IsEmpty reports whether a result of [Meta.Encode] has no entry.
+func IsEmpty(encoded []byte) bool { return len(encoded) == 1 && encoded[0] == cborMap }
+
 // encodeKnown returns a map of the nonzero fields. It avoids the reflective encoder, because each
 // commit of an idle key runs on a new goroutine, whose stack that encoder grows several times.
 func (m *Meta) encodeKnown() []byte {

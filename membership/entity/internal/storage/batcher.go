@@ -47,7 +47,8 @@ type Write struct {
 	Swap bool     // keep Meta, and start a new row at version 1
 
 	// A SendFunc sets Version for a write that committed, Err for a write that failed,
-	// and neither for a conflict.
+	// and neither for a conflict. It must honor OmitRecord, and then sets the version that the
+	// record would have had.
 	Version uint64
 	Err     error
 
@@ -149,7 +150,12 @@ func (b *Batcher) Swap(ctx context.Context, kind, key string, old uint64, state 
 
 // Commit implements the method of [entity.TxStore].
 func (b *Batcher) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	return b.write(ctx, &Write{Commit: c})
+	c.OmitRecord = OmitsRecord(&c)
+	version, err := b.write(ctx, &Write{Commit: c})
+	if c.OmitRecord {
+		return 0, err
+	}
+	return version, err
 }
 
 // write queues w and waits for its result. It never interrupts a batch: if ctx ends,

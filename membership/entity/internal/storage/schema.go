@@ -49,6 +49,9 @@ type Schema struct {
 
 	// Requests reports that the table of [RequestsFile] exists, and that the store may read it.
 	Requests bool
+
+	// OldFunction reports that PostgreSQL's commit function is an earlier revision than that of [TablesFile].
+	OldFunction bool
 }
 
 // Lacks returns the result of store.Table.Check, given the way to migrate.

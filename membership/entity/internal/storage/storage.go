@@ -118,6 +118,11 @@ func Check(c *entity.Commit) error {
 	return nil
 }
 
+// OmitsRecord reports whether a store may honor c.OmitRecord. A wrapper may have added to the host's commit.
+func OmitsRecord(c *entity.Commit) bool {
+	return c.OmitRecord && c.Old == 0 && len(c.State) == 0 && !c.SetAlarm && !c.SetDocument
+}
+
 func isMessageID(id string) bool { return len(id) == 32 && IsHex(id) }
 
 // IsHex reports whether id consists of lowercase hexadecimal digits, as every ID in a queue does.

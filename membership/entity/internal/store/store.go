@@ -95,6 +95,7 @@ type Commit struct {
 	Consume     []string
 	SetDocument bool
 	Document    []byte
+	OmitRecord  bool
 }
 
 // A Document is the encoded result of Kind.Document. It is immutable.

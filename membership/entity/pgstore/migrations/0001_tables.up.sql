@@ -60,6 +60,7 @@ END $$;
 -- Applies a batch of writes. Write n expects version olds[n]. At starts[n], data holds its id,
 -- states[n] bytes of state, and metas[n] bytes of meta. For a Swap, metas[n] is -1. The JSON
 -- arrays list the new rows and the changes to the queue, each with the n of its write, or are NULL.
+-- A new row with "omit" is only checked to be absent.
 -- Returns the concatenated ids of the writes that succeeded, and the first version of a new row.
 CREATE OR REPLACE FUNCTION "clusterluck_entities_commit_v1"(
 	data bytea, olds bigint[], starts int[], states int[], metas int[],
@@ -69,13 +70,22 @@ LANGUAGE plpgsql
 SET search_path FROM CURRENT SET lock_timeout = '500ms' SET plan_cache_mode = force_generic_plan SET jit = off
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 AS $$
--- Revision 2.
+-- Revision 3.
 DECLARE
 	stale int[] := '{}'; -- the writes that consume a missing message
 	done  int[];
 BEGIN
 	-- Starting at the time in microseconds keeps versions growing across a purge.
 	first_version := extract(epoch FROM now()) * 1000000;
+
+	-- The server compresses values above 2 kB, by default with pglz, which is many times slower.
+	IF 2000 < ANY (states) OR 2000 < ANY (metas) THEN
+		BEGIN
+			SET LOCAL default_toast_compression = lz4;
+		EXCEPTION WHEN undefined_object OR invalid_parameter_value THEN
+			NULL; -- the server precedes PostgreSQL 14, or was built without lz4
+		END;
+	END IF;
 
 	IF consumed IS NOT NULL THEN
 		stale := ARRAY(
@@ -84,10 +94,11 @@ BEGIN
 	END IF;
 
 	-- With a plain equality on t.id, statistics of a small table make a scan of its whole index look cheapest.
+	-- A large state that is assigned to itself is not written again.
 	WITH updated AS (
 		UPDATE "clusterluck_entities" AS t SET
 			version = t.version + 1,
-			state   = substring(data, w.start + 32, w.state),
+			state   = CASE WHEN t.state = substring(data, w.start + 32, w.state) THEN t.state ELSE substring(data, w.start + 32, w.state) END,
 			meta    = CASE WHEN w.meta < 0 THEN t.meta ELSE substring(data, w.start + 32 + w.state, w.meta) END,
 			deleted = CASE WHEN w.meta >= 0 AND w.state = 0 THEN now() END
 		FROM unnest(olds, starts, states, metas) WITH ORDINALITY AS w (old, start, state, meta, n)
@@ -98,15 +109,18 @@ BEGIN
 	IF fresh IS NOT NULL THEN
 		WITH w AS (
 			SELECT f.*, substring(data, starts[n], 32) AS id, starts[n] AS start, states[n] AS state, metas[n] AS meta
-			FROM json_to_recordset(fresh) AS f (n int, kind bytea, key bytea) WHERE n <> ALL (stale)
+			FROM json_to_recordset(fresh) AS f (n int, kind bytea, key bytea, omit boolean) WHERE n <> ALL (stale)
 		), inserted AS (
 			INSERT INTO "clusterluck_entities" (id, kind, key, version, state, meta, deleted)
 			SELECT id, kind, key, CASE WHEN meta < 0 THEN 1 ELSE first_version END, substring(data, start + 32, state),
 				CASE WHEN meta >= 0 THEN substring(data, start + 32 + state, meta) END,
 				CASE WHEN meta >= 0 AND state = 0 THEN now() END
-			FROM w ON CONFLICT (id) DO NOTHING RETURNING id)
+			FROM w WHERE omit IS NOT TRUE ON CONFLICT (id) DO NOTHING RETURNING id)
 		SELECT done || array_agg(n), coalesce(written, '') || coalesce(string_agg(id, ''::bytea), '') INTO done, written
-		FROM w WHERE (id IN (SELECT id FROM inserted)) IS TRUE; -- as a join, this would be a nested loop
+		FROM w WHERE CASE
+			WHEN omit THEN (SELECT true FROM "clusterluck_entities" AS t WHERE t.id = ANY (ARRAY[w.id])) IS NULL
+			ELSE id IN (SELECT id FROM inserted) -- as a join, this would be a nested loop
+		END;
 	END IF;
 
 	IF consumed IS NOT NULL THEN
