@@ -3,7 +3,6 @@ package admission
 import (
 	"encoding/binary"
 	"slices"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -122,106 +121,6 @@ func (f *Facts) incomplete(in Invitation) bool {
 func (f *Facts) leadsTo(ringID *placement.Entry, later *message.Epoch) bool {
 	to := reach(ringID, f.Ring.Epoch)
 	return to != f.Ring.Epoch && message.Collections(later.Number()) <= message.Collections(to)+1
-}
-
-// Unaffected returns those of the node's ring IDs whose operations the collections before an
-// invitation's epoch cannot have outdated: the sender's ring has never had the ID, or has gained it
-// by an adoption. A node has some if its ring has merged with an outdated copy of the sender's.
-func (f *Facts) Unaffected(in Invitation) (ids Homes) {
-	for _, id := range f.Ring.RingIDs {
-		adopted := func(e *placement.Entry) bool { return e.Key() == message.RingIDKey(id) && f.leadsTo(e, in.Epoch) }
-		if !slices.Contains(in.Ring.RingIDs, id) || slices.ContainsFunc(in.Reserved, adopted) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// merelyMerged reports whether the node is a member by an operation that is unaffected.
-func (f *Facts) merelyMerged(in Invitation) bool {
-	own := f.Salvaged(in, f.Unaffected(in), f.own())
-	return own.Present(f.Policy) && !in.Epoch.Tomb(f.ID).Supersedes(own)
-}
-
-// Salvaged returns what a node keeps of an entry when it drops its tables, or nil: the operations
-// of the unaffected authors, provided that nothing which they have superseded can return.
-func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *placement.Entry {
-	part := e.Only(unaffected.Has)
-	if part == nil || part == e {
-		return part
-	}
-	theirs, known := in.entry(f.ID, e.Key())
-	for dot := range theirs.Ops() {
-		if !unaffected.Has(dot.Actor) && e.Context().Covers(dot) {
-			return e // the sender still has an operation of this history, so it has never collected the ID
-		}
-	}
-	if e.Separable(unaffected.Has) {
-		return part
-	}
-	// An earlier release has not recorded which operations the part has superseded.
-	current := make(map[string]bool)
-	for dot := range e.Ops() {
-		current[dot.Actor] = true
-	}
-	for actor := range e.Context().Actors() {
-		if !known && !current[actor] && !unaffected.Has(actor) {
-			// The part may have superseded this author's operation, which the sender may still have. The
-			// node of the entry, to which the sender shows its version, can tell.
-			return nil
-		}
-	}
-	return part
-}
-
-// JustLeft reports whether an entry holds nothing but a leave that is younger than limit. If that is
-// within the retention time, the missed collections have not outdated it, whatever its author's home.
-func JustLeft(e *placement.Entry, now time.Time, limit time.Duration) bool {
-	_, op := e.Winner(placement.Latest)
-	age := now.Sub(placement.Time(e.Latest()))
-	return e.Len() == 1 && op.Reason == placement.Left && age.Abs() < limit
-}
-
-// entry returns the sender's entry for id, if the invitation to the node self shows it or its absence.
-func (in Invitation) entry(self, id string) (_ *placement.Entry, known bool) {
-	switch id {
-	case self:
-		return in.Peer, true
-	case in.From:
-		return in.Self, true
-	}
-	if i := slices.IndexFunc(in.Entries, func(e *placement.Entry) bool { return e.Key() == id }); i >= 0 {
-		return in.Entries[i], true
-	}
-	return nil, false
-}
-
-// Homes is a list of ring IDs, as the [placement.Home] of authors.
-type Homes []uint64
-
-// Has reports whether an author has one of the homes.
-func (h Homes) Has(actor string) bool {
-	return slices.ContainsFunc(h, func(id uint64) bool { return placement.HomeOf(id).Has(actor) })
-}
-
-// Introduced reports whether a node is a member only through authors with these homes. Inserting a
-// member of another ring does not take it from its side.
-func (h Homes) Introduced(e *placement.Entry, p placement.Policy) bool {
-	other := func(actor string) bool { return !h.Has(actor) }
-	return e.Only(h.Has).Present(p) && !e.Only(other).Present(p)
-}
-
-// Of returns the home for a new author of the node with the entry own. It prefers that of the
-// node's admission, because the node is likely to stay with that ring. h must not be empty.
-func (h Homes) Of(own *placement.Entry) placement.Home {
-	for dot := range own.Ops() {
-		for _, id := range h {
-			if home := placement.HomeOf(id); home.Has(dot.Actor) {
-				return home
-			}
-		}
-	}
-	return placement.HomeOf(h[0])
 }
 
 // Shared reports whether a node that adopts an epoch applies one of its deleted tombstones. A node

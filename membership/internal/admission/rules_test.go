@@ -347,6 +347,7 @@ func rulesIn(t *testing.T, pattern string, files ...string) map[string][]string 
 // have superseded the admission that the sender's ring still has.
 func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 	s := newScene()
+	s.senderEpoch(epoch(2))
 	author := placement.NewAuthor(s.rng)
 	author.Settle(placement.HomeOf(2))
 	admitted := s.table["third"]
@@ -372,6 +373,48 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		}
 		if got := s.Salvaged(s.in, admission.Homes{2}, tt.e); got.Hash() != tt.want.Hash() {
 			t.Errorf("%s: got %d operations with the context %v, want %d with %v", tt.name, got.Len(), got.Context(), tt.want.Len(), tt.want.Context())
+		}
+	}
+}
+
+func TestSalvagedKeepsJoinsAndExitsAfterTheHorizon(t *testing.T) {
+	// collect makes the sender's ring delete an eviction of third.
+	collect := func(s *scene) {
+		e := s.table["third"]
+		s.in.Epoch.Tombs = []*placement.Entry{s.write(e, "third", placement.Op{Reason: evicted, By: "you"}.Superseding(e))}
+	}
+	collectAgain := func(s *scene) {
+		horizon := s.in.Epoch.NextHorizon(s.now)
+		s.senderEpoch(epoch(3))
+		s.in.Epoch.Horizon = horizon
+	}
+	tests := []struct {
+		name   string
+		change func(s *scene)
+		want   bool
+	}{
+		{"a join", func(s *scene) {}, true},
+		{"other tombstones were collected since", collectAgain, true},
+		{"a leave", func(s *scene) { s.table["third"] = s.op(s.table["third"], "third", left, "third") }, true},
+		{"an eviction by this side", func(s *scene) { s.decide("third", evicted) }, false},
+		{"the last collection has outdated it", collect, false},
+		{"an earlier one has", func(s *scene) { collect(s); collectAgain(s) }, false},
+		{"the evictor's clock was slow", func(s *scene) { s.now = s.now.Add(-time.Hour); collect(s); collectAgain(s) }, false},
+		{"an earlier release has dropped the horizon", func(s *scene) { s.in.Epoch.Horizon = 0 }, false},
+		{"it did so in the epoch before", func(s *scene) { s.in.Epoch.Horizon = 0; collectAgain(s) }, false},
+		{"the ring has adopted an epoch since", func(s *scene) {
+			s.in.Reserved[0] = s.write(nil, message.RingIDKey(1), admission.Adoption{}.Op("you"))
+		}, false},
+		{"the message lacks the ring ID's entry", func(s *scene) { s.in.Reserved = nil }, false},
+	}
+	for _, tt := range tests {
+		s := newScene()
+		s.senderEpoch(epoch(2))
+		s.in.Epoch.Horizon = placement.Hybrid(s.now)
+		s.table["third"] = s.op(nil, "third", placement.Met, "third")
+		tt.change(s)
+		if got := s.Salvaged(s.in, admission.Homes{2}, s.table["third"]) != nil; got != tt.want {
+			t.Errorf("%s: kept = %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -188,7 +188,8 @@ func (c *Collector) NextEpoch(now time.Time) *message.Epoch {
 		return nil
 	}
 	parent := c.replica.Ring.Epoch
-	return &message.Epoch{ID: (message.Collections(parent)+1)<<32 | uint64(c.rng.Uint32()), Parent: parent, Tombs: tombs}
+	id := (message.Collections(parent)+1)<<32 | uint64(c.rng.Uint32())
+	return &message.Epoch{ID: id, Parent: parent, Tombs: tombs, Horizon: c.replica.Epoch.NextHorizon(now)}
 }
 
 // batch returns the oldest tombstones that have expired, if they are worth a collection: they

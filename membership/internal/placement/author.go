@@ -56,12 +56,12 @@ func newActor(rng *rand.Rand) string {
 // later.
 func (a *Author) Write(now time.Time, e *Entry, id string, op Op) *Entry {
 	a.Observe(e.Decided())
-	a.last = max(after(a.last), hybrid(now))
+	a.last = max(after(a.last), Hybrid(now))
 	op.At = a.last
 	// The superseded operation may itself have superseded an operator's, and be the only
 	// evidence of that one's time, so op must be later. Its timestamp may be forged, so a
 	// signed operation follows it by at most a day into the future.
-	if latest := e.Latest(); op.free(id) || len(a.Key) > 0 && latest <= hybrid(now.Add(24*time.Hour)) {
+	if latest := e.Latest(); op.free(id) || len(a.Key) > 0 && latest <= Hybrid(now.Add(24*time.Hour)) {
 		op.At = max(op.At, after(latest))
 	}
 
@@ -96,8 +96,8 @@ func (a *Author) Last() uint64 { return a.last }
 
 const counterBits = 16
 
-// hybrid returns the first hybrid time of a millisecond.
-func hybrid(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) << counterBits }
+// Hybrid returns the first hybrid time of a millisecond.
+func Hybrid(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) << counterBits }
 
 // after returns the next hybrid time, saturating at the maximum.
 func after(at uint64) uint64 { return max(at, at+1) }

@@ -19,6 +19,7 @@ const (
 	FieldAdoption  Field = 4 // of a ring ID: the two epochs between which the ring skipped collections
 	FieldAdmitted  Field = 5 // of a node that is Present: see [Entry.Admitted]
 	FieldPast      Field = 6 // of a node: see [Op.Superseding]
+	FieldPastTime  Field = 7 // of a node: see [Entry.LatestSeen]
 )
 
 // Limits on optional fields, in bytes.

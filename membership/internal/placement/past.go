@@ -29,7 +29,21 @@ func (op Op) Superseding(e *Entry) Op {
 		field = binary.AppendUvarint(field, dot.Count)
 	}
 	op.More = op.More.With(FieldPast, string(field))
+	if latest := e.LatestSeen(); latest > 0 {
+		op.More = op.More.With(FieldPastTime, string(binary.AppendUvarint(nil, latest)))
+	}
 	return op
+}
+
+// LatestSeen is like [Entry.Latest], but includes the superseded operations, as far as their successors
+// have recorded them. An eviction can be older than the join that it supersedes, if the clocks differ.
+func (e *Entry) LatestSeen() uint64 {
+	latest := e.Latest()
+	for _, op := range e.Ops() {
+		past, _ := uvarint(op.More.Get(FieldPastTime)) // 0 if it is missing or malformed
+		latest = max(latest, past)
+	}
+	return latest
 }
 
 // addPast merges the causal past of op into counts, by the hash of each author. It reports false if

@@ -1,0 +1,149 @@
+package admission
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/message"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
+)
+
+// Unaffected returns those of the node's ring IDs whose operations the collections before an
+// invitation's epoch cannot have outdated: the sender's ring has never had the ID, or has gained it
+// by an adoption. A node has some if its ring has merged with an outdated copy of the sender's.
+func (f *Facts) Unaffected(in Invitation) (ids Homes) {
+	for _, id := range f.Ring.RingIDs {
+		adopted := func(e *placement.Entry) bool { return e.Key() == message.RingIDKey(id) && f.leadsTo(e, in.Epoch) }
+		if !slices.Contains(in.Ring.RingIDs, id) || slices.ContainsFunc(in.Reserved, adopted) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// merelyMerged reports whether the node is a member by an operation that is unaffected.
+func (f *Facts) merelyMerged(in Invitation) bool {
+	own := f.separate(in, f.Unaffected(in).Has, f.own())
+	return own.Present(f.Policy) && !in.Epoch.Tomb(f.ID).Supersedes(own)
+}
+
+// Salvaged returns what a node keeps of an entry when it drops its tables, or nil. If its ring has merged
+// with an outdated one, that is the operations of the unaffected authors, and the joins and exits
+// that the missed collections cannot have outdated.
+func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *placement.Entry {
+	if len(unaffected) == 0 {
+		return nil
+	}
+	horizon := f.horizon(in, unaffected)
+	deleted := in.Epoch.Tomb(e.Key()).Context()
+	recent := make(map[string]bool)
+	for dot, op := range e.Ops() {
+		// Any other operation may be a decision of the losing side of a fork, which does not count.
+		joinOrExit := op.By == e.Key() && (op.Reason == placement.Met || op.Reason == placement.Left || op.Reason == placement.Evicted)
+		recent[dot.Actor] = joinOrExit && op.At > horizon && !deleted.Covers(dot)
+	}
+	return f.separate(in, func(actor string) bool { return unaffected.Has(actor) || recent[actor] }, e)
+}
+
+// horizon returns the time after which only the last collection of an invitation's ring can have outdated
+// an operation. If the invitation does not show that time, the result is the maximum.
+func (f *Facts) horizon(in Invitation, unaffected Homes) uint64 {
+	horizon := cmp.Or(in.Epoch.Horizon, math.MaxUint64)
+	for _, id := range f.Ring.RingIDs {
+		if slices.Contains(unaffected, id) {
+			continue
+		}
+		key := message.RingIDKey(id)
+		i := slices.IndexFunc(in.Reserved, func(e *placement.Entry) bool { return e.Key() == key })
+		if i < 0 {
+			return math.MaxUint64
+		}
+		// An adopted epoch does not account for the collections that the adopter had made until then.
+		horizon = max(horizon, in.Reserved[i].Latest())
+	}
+	return horizon
+}
+
+// separate returns the operations of the kept authors in an entry, provided that nothing which they have
+// superseded can return. Otherwise it returns nil.
+func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placement.Entry) *placement.Entry {
+	part := e.Only(kept)
+	if part == nil || part == e {
+		return part
+	}
+	theirs, known := in.entry(f.ID, e.Key())
+	for dot := range theirs.Ops() {
+		if !kept(dot.Actor) && e.Context().Covers(dot) {
+			return e // the sender still has an operation of this history, so it has never collected the ID
+		}
+	}
+	if e.Separable(kept) {
+		return part
+	}
+	// An earlier release has not recorded which operations the part has superseded.
+	current := make(map[string]bool)
+	for dot := range e.Ops() {
+		current[dot.Actor] = true
+	}
+	for actor := range e.Context().Actors() {
+		if !known && !current[actor] && !kept(actor) {
+			// The part may have superseded this author's operation, which the sender may still have. The
+			// node of the entry, to which the sender shows its version, can tell.
+			return nil
+		}
+	}
+	return part
+}
+
+// JustLeft reports whether an entry holds nothing but a leave that is younger than limit. If that is
+// within the retention time, the missed collections have not outdated it, whatever its author's home.
+// Unlike the horizon, this needs nothing of the sender, which may be of an earlier release.
+func JustLeft(e *placement.Entry, now time.Time, limit time.Duration) bool {
+	_, op := e.Winner(placement.Latest)
+	age := now.Sub(placement.Time(e.Latest()))
+	return e.Len() == 1 && op.Reason == placement.Left && age.Abs() < limit
+}
+
+// entry returns the sender's entry for id, if the invitation to the node self shows it or its absence.
+func (in Invitation) entry(self, id string) (_ *placement.Entry, known bool) {
+	switch id {
+	case self:
+		return in.Peer, true
+	case in.From:
+		return in.Self, true
+	}
+	if i := slices.IndexFunc(in.Entries, func(e *placement.Entry) bool { return e.Key() == id }); i >= 0 {
+		return in.Entries[i], true
+	}
+	return nil, false
+}
+
+// Homes is a list of ring IDs, as the [placement.Home] of authors.
+type Homes []uint64
+
+// Has reports whether an author has one of the homes.
+func (h Homes) Has(actor string) bool {
+	return slices.ContainsFunc(h, func(id uint64) bool { return placement.HomeOf(id).Has(actor) })
+}
+
+// Introduced reports whether a node is a member only through authors with these homes. Inserting a
+// member of another ring does not take it from its side.
+func (h Homes) Introduced(e *placement.Entry, p placement.Policy) bool {
+	other := func(actor string) bool { return !h.Has(actor) }
+	return e.Only(h.Has).Present(p) && !e.Only(other).Present(p)
+}
+
+// Of returns the home for a new author of the node with the entry own. It prefers that of the
+// node's admission, because the node is likely to stay with that ring. h must not be empty.
+func (h Homes) Of(own *placement.Entry) placement.Home {
+	for dot := range own.Ops() {
+		for _, id := range h {
+			if home := placement.HomeOf(id); home.Has(dot.Actor) {
+				return home
+			}
+		}
+	}
+	return placement.HomeOf(h[0])
+}
