@@ -68,22 +68,12 @@ func (r *Run) note(h *world.Host, e *placement.Entry, done bool) {
 		r.fail(broke, "%s", text)
 	}
 	for _, w := range fresh {
-		w.table = r.views[h.Index].entries
+		w.author = r.lastStanding(h)
 		if w.op.Reason == placement.Met {
 			w.via = r.standingOf(r.cause.Node)
 		}
 		r.checkAsked(h, w)
 	}
-}
-
-// standingOf returns the last standing of a node, or the zero value if it is in no ring.
-func (r *Run) standingOf(node string) standing {
-	for i, h := range r.plan.Hosts {
-		if table := r.views[i].entries; h.Node == node && table.Len() > 0 {
-			return standing{node, &table}
-		}
-	}
-	return standing{}
 }
 
 // An order is an operation that an operator's command requested.
@@ -293,7 +283,7 @@ func (r *Run) checkDown(h *world.Host, e effect.Event) {
 		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
 			continue
 		}
-		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameSide(h, o)) {
+		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameRing(h, o)) {
 			continue // they are in separate clusters, and users get no event about a former member
 		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // if it is not alive, this process has left, and the event is about another

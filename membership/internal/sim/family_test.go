@@ -55,11 +55,26 @@ func TestDeploymentRegressions(t *testing.T) {
 	}
 }
 
+func TestDatabaseRegressions(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a pod that only one side knows evicts its host":    543616426955,
+		"a pod leaves the side that reloads":                1611,
+		"the other side has evicted and forgotten that pod": 167,
+	} {
+		if _, failure := sim.Play(family(t, "database").Draw(seed), nil); failure != nil {
+			t.Errorf("%s: %v", name, failure)
+		}
+	}
+}
+
 func TestForkRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
-		"a third ring inserts the members of the larger side": 612508203001,
-		"one Welcome collects an entry, and brings a new one": 612508202053,
-		"the same, among five members":                        612508208945,
+		"a third ring inserts the members of the larger side":   612508203001,
+		"one Welcome collects an entry, and brings a new one":   612508202053,
+		"the same, among five members":                          612508208945,
+		"a node joins a side that has merged with a third ring": 612508201173,
+		"it joins just before that merge":                       612508214086,
+		"a late Welcome makes the side reload after two joins":  612508214464,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

@@ -35,14 +35,8 @@ type written struct {
 	exited bool // it has put its node out of a ring
 	before set  // the operations on the key that it supersedes
 
-	table merkle.Map[*placement.Entry] // of its node, before it wrote
-	via   standing                     // of a join: the member that was met
-}
-
-// A standing is a node with the table that it had at some time.
-type standing struct {
-	node  string
-	table *merkle.Map[*placement.Entry]
+	author standing // of its node, before it wrote
+	via    standing // of a join: the member that was met
 }
 
 // in reports whether a table holds w, or has superseded it.
@@ -125,35 +119,13 @@ func (l *ledger) noteExit(own *placement.Entry, p placement.Policy) {
 // restatesExit reports whether w is the eviction that a forgotten node writes for itself, in place
 // of its deleted tombstone. Everything that it supersedes is collected, so a ring loses nothing with it.
 func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
-	if w.op.Reason != placement.Evicted || w.op.By != w.key {
-		return false
-	}
+	return w.op.Reason == placement.Evicted && w.op.By == w.key && l.redundant(w, collected)
+}
+
+// redundant reports whether everything that w supersedes is collected.
+func (l *ledger) redundant(w *written, collected func(*written) bool) bool {
 	stillMatters := func(o *written) bool { return w.before.has(o.index) && !collected(o) }
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
-}
-
-// lostFork reports whether w is an exit on the losing side of a fork, whose changes do not count (I7).
-// Keeping its eviction of another node would expel a member of the winning side (I25). A node's own
-// exit may be lost only if the ring does not list the node anyway.
-func (l *ledger) lostFork(w *written, listed bool, prevailed func(*written) bool) bool {
-	exit := w.op.Reason == placement.Left || w.op.Reason == placement.Evicted
-	dispensable := w.evictsAnother() || exit && !listed
-	return dispensable && l.disowned(standing{w.op.By, &w.table}, w, prevailed)
-}
-
-// disowned reports whether a node was on the losing side of a fork when it caused w. The side that
-// prevailed had evicted it concurrently, or it had joined through such a node.
-func (l *ledger) disowned(s standing, w *written, prevailed func(*written) bool) bool {
-	history := l.byKey[s.node]
-	return slices.ContainsFunc(history, func(o *written) bool {
-		if o.op.Reason == placement.Met {
-			return o.in(s.table) && !prevailed(o) && l.disowned(o.via, o, prevailed)
-		}
-		concurrent := !o.in(s.table) && !w.in(&o.table)
-		// An eviction from another ring, or one that was collected before the node returned, is no fork.
-		shared := func(earlier *written) bool { return o.before.has(earlier.index) && earlier.in(s.table) }
-		return o.evictsAnother() && concurrent && slices.ContainsFunc(history, shared) && prevailed(o)
-	})
 }
 
 func visible(e *placement.Entry, dot vectorclock.Dot) bool {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
@@ -35,11 +36,11 @@ func TestRestatesExit(t *testing.T) {
 func TestLostFork(t *testing.T) {
 	// The node me evicts you, and you evict me. Each row changes one fact.
 	type fork struct {
-		mine, yours *written
-		joined      *written
-		prevailed   bool
-		listed      bool
-		entries     map[*written]*placement.Entry
+		mine, yours  *written
+		joined, left *written
+		prevailed    bool
+		collected    bool
+		entries      map[*written]*placement.Entry
 	}
 	tests := []struct {
 		name   string
@@ -51,40 +52,55 @@ func TestLostFork(t *testing.T) {
 		{"an operator's removal", func(f *fork) { f.mine.op.Reason = placement.Removed }, false},
 		{"the author has left", func(f *fork) { f.yours.op.Reason = placement.Left }, false},
 		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
-		{"it was evicted earlier", func(f *fork) { f.mine.table.Set(f.entries[f.yours]) }, false},
-		{"a leave of a node that is out anyway", func(f *fork) { f.mine.op.Reason, f.listed = placement.Left, false }, true},
-		{"a leave of a node that is still listed", func(f *fork) { f.mine.op.Reason = placement.Left }, false},
-		{"a join through it", func(f *fork) { f.mine, f.listed = f.joined, false }, false},
+		{"it was evicted earlier", func(f *fork) { f.mine.author.table.Set(f.entries[f.yours]) }, false},
+		{"a leave of a node that the winner has forgotten", func(f *fork) { f.mine, f.collected = f.left, true }, true},
+		{"a leave of a node that it remembers", func(f *fork) { f.mine = f.left }, false},
+		{"a join through it", func(f *fork) { f.mine = f.joined }, false},
 		{"an eviction by a node that joined the winning side", func(f *fork) {
-			f.mine.op.By, f.joined.via.node = "new", "you"
-			f.mine.table.Set(f.entries[f.joined])
+			f.mine.author.node, f.joined.via.node = "new", "you"
+			f.mine.author.table.Set(f.entries[f.joined])
 		}, false},
 		{"an eviction by the node that joined through it", func(f *fork) {
-			f.mine.op.By = "new"
-			f.mine.table.Set(f.entries[f.joined])
+			f.mine.author.node = "new"
+			f.mine.author.table.Set(f.entries[f.joined])
 		}, true},
-		{"it was evicted later", func(f *fork) { f.yours.table.Set(f.entries[f.mine]) }, false},
+		{"the other side knew of that join", func(f *fork) {
+			f.mine.author.node = "new"
+			f.mine.author.table.Set(f.entries[f.joined])
+			f.yours.author.table.Set(f.entries[f.joined])
+		}, false},
+		{"it was evicted later", func(f *fork) { f.yours.author.table.Set(f.entries[f.mine]) }, false},
 		{"it was evicted from another ring", func(f *fork) { f.yours.before = nil }, false},
 	}
 	for _, tt := range tests {
 		l := newLedger()
-		f := &fork{prevailed: true, listed: true, entries: make(map[*written]*placement.Entry)}
+		f := &fork{prevailed: true, entries: make(map[*written]*placement.Entry)}
 		rng := rand.New(rand.NewPCG(1, 2))
 		write := func(old *placement.Entry, key string, op placement.Op) *written {
 			author := placement.NewAuthor(rng)
 			e := author.Write(time.Unix(1e9, 0), old, key, op)
 			fresh, _, _ := l.note(e, 0, 0, true)
 			f.entries[fresh[0]] = e
+			fresh[0].author = alone(op.By)
 			return fresh[0]
 		}
 		joined := f.entries[write(nil, "me", placement.Op{Reason: placement.Met, By: "me"})]
 		f.yours = write(joined, "me", placement.Op{Reason: placement.Evicted, By: "you"})
 		f.mine = write(nil, "you", placement.Op{Reason: placement.Evicted, By: "me"})
-		f.mine.table.Set(joined)
+		f.mine.author.table.Set(joined)
 		f.joined = write(nil, "new", placement.Op{Reason: placement.Met, By: "new"})
-		f.joined.via = standing{"me", &f.mine.table}
+		f.joined.via = f.mine.author
+		f.left = write(joined, "me", placement.Op{Reason: placement.Left, By: "me"})
+		f.left.author = f.mine.author
 		tt.change(f)
-		if got := l.lostFork(f.mine, f.listed, func(w *written) bool { return f.prevailed && w == f.yours }); got != tt.want {
+		winner := alone("you")
+		if f.collected {
+			winner.epoch = &message.Epoch{Tombs: []*placement.Entry{f.entries[f.yours]}}
+		} else if f.prevailed {
+			winner.table.Set(f.entries[f.yours])
+		}
+		r := &Run{ledger: l}
+		if got := r.lostFork(f.mine, winner); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

@@ -49,15 +49,23 @@ func (r *Run) watchReload(h *world.Host, v *view) {
 func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
-		prevailed := func(w *written) bool { return r.inHistory(h, w) }
 		for _, w := range v.owed {
 			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
-			e, _ := v.entries.Get(w.key)
-			if !w.in(&v.entries) && !forgotten && !r.ledger.lostFork(w, e.Present(v.policy), prevailed) {
+			if !w.in(&v.entries) && !forgotten && !r.lostFork(w, r.standing(h)) {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
 		}
 	}
+}
+
+// lostFork reports whether w is an eviction by the losing side of a fork: the side of winner has evicted
+// that of its author concurrently. Keeping w could expel a member of the winning side, against I7 and I25.
+// A leave counts as such an eviction only if the winning side has collected the membership that it ends.
+func (r *Run) lostFork(w *written, winner standing) bool {
+	concurrent := func(o *written) bool { return o.evictsAnother() && !r.inHistory(o.author, w) }
+	collected := func(o *written) bool { return r.collectedBefore(winner.epoch, o) }
+	dispensable := w.evictsAnother() || w.op.Reason == placement.Left && r.ledger.redundant(w, collected)
+	return dispensable && slices.ContainsFunc(r.expulsions(winner, w.author), concurrent)
 }
 
 // checkExpulsion checks that no node is put out by a message from a node that it has evicted
@@ -86,19 +94,26 @@ func (r *Run) checkExpulsion(h *world.Host, v *view, e effect.Event) {
 	}
 }
 
-// checkSides checks that only the smaller side of a fork gives up its ring (I25). It counts
-// the running nodes that have the same table as h.
+// checkSides checks that only the smaller side of a fork gives up its ring (I25). It counts the running
+// members that are on the side of h, and not also on that of the sender. While only one side has evicted, every
+// member is on both, so those with the same table as h count too.
 func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
 	own, _ := v.entries.Get(h.Node)
 	yields := own.Present(v.policy) && (v.node.Alone() || v.node.Writing() && !v.writing)
 	if !yields {
 		return
 	}
+	yielder, sender := r.lastStanding(h), r.standingOf(r.cause.Node)
 	side := make(map[string]bool)
 	for _, o := range r.members() {
 		rec, known := v.recs.Get(o.Node)
 		alive := known && rec.Status < liveness.Down
-		if e, _ := v.entries.Get(o.Node); alive && e.Present(v.policy) && o.Node != r.cause.Node && r.views[o.Index].placed == v.placed {
+		if e, _ := v.entries.Get(o.Node); !alive || !e.Present(v.policy) || o.Node == sender.node {
+			continue
+		}
+		member := r.lastStanding(o)
+		opposesSender := r.forked(sender, member) && !r.forked(yielder, member)
+		if opposesSender || r.views[o.Index].placed == v.placed {
 			side[o.Node] = true
 		}
 	}

@@ -210,7 +210,7 @@ func (r *Run) cluster() (hosts []*world.Host) {
 	}
 	first := members[int(r.plan.Seed)%len(members)]
 	for _, h := range members {
-		if r.lists(first, h) && r.sameSide(first, h) {
+		if r.lists(first, h) && r.sameRing(first, h) {
 			hosts = append(hosts, h)
 		}
 	}

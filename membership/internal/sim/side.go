@@ -4,9 +4,52 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/membership/internal/merkle"
+	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
+
+// A standing is a node with the history that it had at some time.
+type standing struct {
+	node  string
+	table *merkle.Map[*placement.Entry]
+	epoch *message.Epoch
+}
+
+// standing returns the current standing of a host. It is valid until the next step of the host.
+func (r *Run) standing(h *world.Host) standing {
+	n := r.views[h.Index].node
+	return standing{h.Node, n.Entries(), n.Epoch()}
+}
+
+// lastStanding returns the standing of a host before the step that is being checked.
+func (r *Run) lastStanding(h *world.Host) standing {
+	v := &r.views[h.Index]
+	table := v.entries
+	return standing{h.Node, &table, v.epoch}
+}
+
+// standingOf returns the last standing of a node by its ID.
+func (r *Run) standingOf(node string) standing {
+	for i, h := range r.world.Hosts() {
+		if h.Node == node && r.views[i].entries.Len() > 0 {
+			return r.lastStanding(h)
+		}
+	}
+	return alone(node)
+}
+
+// alone returns the standing of a node that is in no ring.
+func alone(node string) standing {
+	return standing{node: node, table: new(merkle.Map[*placement.Entry])}
+}
+
+// inHistory reports whether a node holds an operation, has superseded it, or has collected it. Both
+// sides of a fork collect, so only the node's own epochs count.
+func (r *Run) inHistory(s standing, w *written) bool {
+	return w.in(s.table) || r.collectedBefore(s.epoch, w)
+}
 
 // sameRing reports whether the tables of two members share a ring ID. A node of another ring
 // stays in it until the two rings meet, even if this one lists it.
@@ -22,30 +65,50 @@ func (r *Run) sameRing(a, b *world.Host) bool {
 	return false
 }
 
-// sameSide reports whether two members are in one ring, and on one side of it if it has forked.
-// Guarantees between two members hold only then. The ledger decides this, and not the nodes' own
-// findings. Listing each other proves nothing, because each side may have inserted the other again.
-func (r *Run) sameSide(a, b *world.Host) bool {
-	return r.sameRing(a, b) && !(r.disowns(a, b) && r.disowns(b, a))
-}
-
-// disowns reports whether the history of a has an eviction or a removal that b has not seen, of a node
-// that is still running as a member of the ring of b.
-func (r *Run) disowns(a, b *world.Host) bool {
-	unseenExpulsion := func(w *written) bool {
+// expulsions returns the evictions and removals by which the side of a has put out the side of b, in no order.
+// They are in the history of a, and not in that of b. Every check takes its notion of a side from here.
+//
+// The ledger decides this, and not the nodes' own findings. Listing each other proves nothing, because
+// each side may have inserted the other again.
+func (r *Run) expulsions(a, b standing) (found []*written) {
+	for _, w := range r.ledger.byDot {
 		expels := w.evictsAnother() || w.op.Reason == placement.Removed
-		return expels && r.inHistory(a, w) && !r.inHistory(b, w)
+		if expels && r.inHistory(a, w) && !r.inHistory(b, w) && r.hitsSide(w, b, make(map[*written]bool)) {
+			found = append(found, w)
+		}
 	}
-	return slices.ContainsFunc(r.members(), func(o *world.Host) bool {
-		return r.lists(b, o) && slices.ContainsFunc(r.ledger.byKey[o.Node], unseenExpulsion)
-	})
+	return found
 }
 
-// inHistory reports whether a member holds an operation, has superseded it, or has collected it. Both
-// sides of a fork collect, so only the member's own epochs count.
-func (r *Run) inHistory(h *world.Host, w *written) bool {
-	n := r.views[h.Index].node
-	return w.in(n.Entries()) || r.collectedBefore(n.Epoch(), w)
+// hitsSide reports whether an expulsion puts out a node, or a member through which it joined unseen by the
+// author. followed holds the joins that have been searched, to which many paths may lead.
+func (r *Run) hitsSide(expulsion *written, s standing, followed map[*written]bool) bool {
+	for _, w := range r.ledger.byKey[s.node] {
+		if followed[w] || !w.in(s.table) {
+			continue
+		}
+		// An expulsion from another ring, or one that was collected before the node returned, is no fork.
+		if expulsion.key == s.node && expulsion.before.has(w.index) {
+			return true
+		}
+		if w.op.Reason == placement.Met && !r.inHistory(expulsion.author, w) {
+			followed[w] = true
+			if r.hitsSide(expulsion, w.via, followed) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// forked reports whether the sides of two nodes have put each other out.
+func (r *Run) forked(a, b standing) bool {
+	return len(r.expulsions(a, b)) > 0 && len(r.expulsions(b, a)) > 0
+}
+
+// sameSide reports whether two members are in one ring, and on one side of it if it has forked.
+func (r *Run) sameSide(a, b *world.Host) bool {
+	return r.sameRing(a, b) && !r.forked(r.standing(a), r.standing(b))
 }
 
 // onSideOf reports whether a process with the given ID runs on the side of a member.
