@@ -12,6 +12,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
+	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
 // counts tallies operations and faults by name. It is safe for concurrent use.
@@ -226,16 +230,48 @@ func (f faultyLeaseStore) Reschedule(ctx context.Context, changes []entity.Queue
 
 func (f faultyLeaseStore) Kinds(ctx context.Context) ([]string, error) { return f.tx.Kinds(ctx) }
 
-// A nativeStore adds the two methods by which a wrapper keeps its hosts off the compatibility adapter.
+// NativeStore puts the hosts on the adapter, where they can still read the request IDs that other hosts have moved.
+func (f faultyTxStore) NativeStore() any { return embedStore(f.tx) }
+
+type forwarder interface {
+	NativeStore() any
+	AroundQueue(ctx context.Context, op string, run func(context.Context) (int, error)) error
+}
+
+type embeddingForwarder struct{ forwarder }
+
+func (f embeddingForwarder) NativeStore() any { return embedStore(f.forwarder.NativeStore()) }
+
+// embedStore wraps the innermost store of s as an application would.
+func embedStore(s any) any {
+	switch s := s.(type) {
+	case forwarder:
+		return embeddingForwarder{s}
+	case *storetest.Memory:
+		return struct{ *storetest.Memory }{s}
+	case *sqlitestore.Store:
+		return struct{ *sqlitestore.Store }{s}
+	case *pgstore.TxStore:
+		return struct{ *pgstore.TxStore }{s}
+	case *mysqlstore.Store:
+		return struct{ *mysqlstore.Store }{s}
+	}
+	return s
+}
+
+// A nativeStore keeps its hosts off the compatibility adapter.
 type nativeStore struct{ faultyLeaseStore }
 
 func (f nativeStore) NativeStore() any { return f.tx }
 
 // AroundQueue has the faults of Upcoming and Reschedule. It spares the check of the schema, so that hosts start.
-func (f nativeStore) AroundQueue(ctx context.Context, op string, run func(context.Context) (int, error)) error {
+func (f faultyTxStore) AroundQueue(ctx context.Context, op string, run func(context.Context) (int, error)) error {
 	var rows int
 	call := func() (err error) {
 		rows, err = run(ctx)
+		if op == "ReadRequests" && rows == 1 {
+			f.counts.add("requests-found-in-table", 1)
+		}
 		return err
 	}
 	if op == "Check" {

@@ -29,6 +29,8 @@ func TestPostgresLocks(t *testing.T) {
 		{"queue exclusive", "_queue", exclusive, "", needQueue},
 		{"queue waiting ALTER", "_queue", reader, alter, needQueue},
 		{"queue rows", "_queue", rows("alarm"), "", "alarm"},
+		{"requests read-only", "_requests", index, "", "request"},
+		{"requests exclusive", "_requests", exclusive, "", "request"},
 		{"documents read-only", "_docs", index, "", needDocuments},
 		{"documents exclusive", "_docs", exclusive, "", needDocuments},
 		{"documents waiting ALTER", "_docs", reader, alter, needDocuments},

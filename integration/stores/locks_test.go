@@ -35,7 +35,7 @@ const (
 const (
 	needQueue     = "alarm send enqueue"
 	needDocuments = "document create"
-	needWrites    = "update " + needQueue + " " + needDocuments
+	needWrites    = "update request " + needQueue + " " + needDocuments
 	needStates    = "view hasty " + needWrites
 )
 
@@ -194,6 +194,19 @@ func lockFlows(t *testing.T, node *membership.Cluster, store fullStore) map[stri
 	delete(flows, "sink")
 	flows["create"] = func(ctx context.Context, n int) error {
 		return errorOf(bump("create").Call(ctx, node, fmt.Sprint(keys+n), -1))
+	}
+	// The key "busy" writes the table of request IDs now and then, and each repetition reads it.
+	request := func(ctx context.Context, n int) error {
+		return errorOf(bump("request").CallWithID(ctx, node, "busy", fmt.Sprint(n), -1))
+	}
+	for n := range keys {
+		must(t, request(t.Context(), n))
+	}
+	flows["request"] = func(ctx context.Context, n int) error {
+		if n%10 == 9 {
+			return request(ctx, 0)
+		}
+		return request(ctx, keys+n)
 	}
 	flows["view"] = func(ctx context.Context, n int) error { return errorOf(store.Fetch(ctx, "update", fmt.Sprint(n%keys))) }
 	flows["enqueue"] = func(ctx context.Context, n int) error {

@@ -8,6 +8,7 @@ import (
 	"net/rpc"
 	"os"
 	"os/exec"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -183,7 +184,8 @@ func (s *twoProcesses) Swap(ctx context.Context, kind, key string, old uint64, s
 }
 
 func (s *twoProcesses) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if !remote(ctx, &s.writes) {
+	hasRequestIDs := !reflect.ValueOf(c).FieldByName("attachment").IsZero() // they cannot be sent to the peer
+	if hasRequestIDs || !remote(ctx, &s.writes) {
 		return s.Store.Commit(ctx, c)
 	}
 	r, err := s.peer.call("Commit", c, 0)

@@ -35,6 +35,9 @@ type letter struct {
 	Guarded  bool // all attempts fail until its inbox is opened, so it gets parked
 }
 
+// isWebhook reports whether l is enqueued twice with one request ID. It then waits for a host of this release.
+func isWebhook(l letter) bool { return l.N%50 == 5 }
+
 func inboxMethod(name string) entity.Method[letter, struct{}] {
 	return entity.Method[letter, struct{}]{Kind: "inbox", Name: name}
 }
@@ -146,6 +149,9 @@ func (p *postOffice) send(queue entity.Enqueuer, n int) (err error) {
 	ctx, cancel := context.WithTimeout(p.Context(), 2*time.Minute)
 	defer cancel()
 	switch way := r.IntN(3); {
+	case isWebhook(l):
+		item := entity.EnqueueItem[letter]{Key: l.To, Request: l, ID: strconv.Itoa(n)}
+		err = inboxMethod("receive").EnqueueMany(ctx, queue, []entity.EnqueueItem[letter]{item, item})
 	case way == 0:
 		err = inboxMethod("receive").EnqueueAt(ctx, queue, l.To, l, l.At)
 	case way == 1 && !l.At.IsZero():
@@ -159,12 +165,12 @@ func (p *postOffice) send(queue entity.Enqueuer, n int) (err error) {
 	return err
 }
 
-// awaitProgress waits until the present hosts have delivered those of the next 100 letters that have no delay.
+// awaitProgress waits until the present hosts have delivered those of the next 100 letters that need not wait.
 func (p *postOffice) awaitProgress() {
 	p.Helper()
 	first := len(p.snapshot())
 	p.await("letters are sent", func() bool { return len(p.snapshot()) >= first+100 })
-	p.awaitDeliveries(slices.DeleteFunc(p.snapshot()[first:], func(l letter) bool { return !l.At.IsZero() }), false)
+	p.awaitDeliveries(slices.DeleteFunc(p.snapshot()[first:], func(l letter) bool { return !l.At.IsZero() || isWebhook(l) }), false)
 }
 
 // awaitDeliveries waits until some letters have arrived. No letter may arrive early, or twice.

@@ -27,7 +27,7 @@ func (w *workload) startApplication(ctx context.Context) (stop func()) {
 	}
 	running, cancel := context.WithCancel(ctx)
 	var clients sync.WaitGroup
-	for i, send := range []func(context.Context, *rand.Rand){w.repeatTransfer, w.repeatTransfer, w.enqueueTransfer, w.enqueueTransfer} {
+	for i, send := range []func(context.Context, *rand.Rand){w.repeater(), w.repeater(), w.enqueueTransfer, w.enqueueTransfer} {
 		r := rand.New(rand.NewPCG(^w.seed, uint64(i)))
 		clients.Go(func() {
 			for pause(running, time.Duration(r.IntN(500))*time.Millisecond) {
@@ -41,9 +41,31 @@ func (w *workload) startApplication(ctx context.Context) (stop func()) {
 	}
 }
 
+// busyAccount gets enough request IDs to move them to their table.
+const busyAccount = "account0"
+
+// repeater returns a client that sends new requests, and also repeats its earlier ones.
+func (w *workload) repeater() func(context.Context, *rand.Rand) {
+	var committed []transfer // from busyAccount
+	return func(ctx context.Context, r *rand.Rand) {
+		if len(committed) > 0 && r.IntN(3) == 0 {
+			w.repeatTransfer(ctx, r, busyAccount, committed[r.IntN(len(committed))])
+			return
+		}
+		from, t := w.newTransfer(r)
+		if r.IntN(2) == 0 {
+			from, t.Amount = busyAccount, 1
+		}
+		result := w.repeatTransfer(ctx, r, from, t)
+		w.ledger.settle(t.ID, result)
+		if result == answered && from == busyAccount {
+			committed = append(committed, t)
+		}
+	}
+}
+
 // repeatTransfer sends one request through every node, at times that may overlap.
-func (w *workload) repeatTransfer(ctx context.Context, r *rand.Rand) {
-	from, t := w.newTransfer(r)
+func (w *workload) repeatTransfer(ctx context.Context, r *rand.Rand, from string, t transfer) outcome {
 	outcomes := make([]outcome, hosts)
 	var calls sync.WaitGroup
 	for i := range hosts {
@@ -71,7 +93,7 @@ func (w *workload) repeatTransfer(ctx context.Context, r *rand.Rand) {
 			result = o
 		}
 	}
-	w.ledger.settle(t.ID, result)
+	return result
 }
 
 // enqueueTransfer sends one or several transfers in a transaction. The audit takes their outcome from the application's table.
@@ -83,6 +105,12 @@ func (w *workload) enqueueTransfer(_ context.Context, r *rand.Rand) {
 		t.Amount = 1 // a refused message would be repeated forever
 		t.Delay = 0
 		item := entity.EnqueueItem[transfer]{Key: from, Request: t}
+		if r.IntN(2) == 0 {
+			item.ID = fmt.Sprint(t.ID)
+			item.Key = []string{from, busyAccount}[r.IntN(2)]
+			items = append(items, item)
+			w.counts.add("repeated-enqueues", 1)
+		}
 		if r.IntN(2) == 0 {
 			item.At = time.Now().Add(time.Duration(r.IntN(10)) * time.Second)
 		}

@@ -29,7 +29,7 @@ type Exported struct {
 	State any
 
 	// IDs holds the key's request IDs with their replies, and the data on which the [Tx.ID] of its alarms depends. It is
-	// opaque, and may be empty.
+	// opaque, and may be empty. A key with many request IDs has several values, each with the same State.
 	IDs []byte
 
 	// Message is a pending message, or empty for a key. It is opaque, and valid only for this Kind and Key.
@@ -199,6 +199,34 @@ func (x *exporter) listKinds(ctx context.Context, kind string) error {
 
 // walk yields the rows of all pages of a part.
 func (x *exporter) walk(ctx context.Context, q admin.Request) error {
+	return x.visit(ctx, q, func(row admin.ExportedRow) error {
+		if err := x.emit(row); err != nil || !row.Moved.Any(time.Now()) {
+			return err
+		}
+		// Each value repeats the state, because an import must not add the IDs to another one. Both must fit in a request.
+		const minRoom = 256
+		room := max(minRoom, MaxStateSize-len(row.Row.Key)-len(row.Row.State))
+		q := admin.Request{Kind: row.Kind, Key: row.Row.Key, Part: admin.PartRequests, Moved: row.Moved, Limit: room}
+		return x.visit(ctx, q, func(more admin.ExportedRow) error {
+			more.Row.State = row.Row.State
+			return x.emit(more)
+		})
+	})
+}
+
+// emit yields a row, unless it only announces further ones.
+func (x *exporter) emit(row admin.ExportedRow) error {
+	if len(row.Row.State) == 0 && !hasWork(row.Row) {
+		return nil
+	}
+	if !x.yield(newExported(row.Kind, row.Row), nil) {
+		return protocol.ErrScanStopped
+	}
+	return nil
+}
+
+// visit calls f for the rows of all pages of a part.
+func (x *exporter) visit(ctx context.Context, q admin.Request, f func(admin.ExportedRow) error) error {
 	for {
 		r, err := admin.Client(x.admin).Export(ctx, q)
 		if err != nil {
@@ -208,8 +236,8 @@ func (x *exporter) walk(ctx context.Context, q admin.Request) error {
 			x.found[kind] = true
 		}
 		for _, row := range r.Exported {
-			if !x.yield(newExported(row.Kind, row.Row), nil) {
-				return protocol.ErrScanStopped
+			if err := f(row); err != nil {
+				return err
 			}
 		}
 		if len(r.NextCursor) == 0 {
@@ -271,10 +299,14 @@ func cutChecksum(checked []byte, owner string) (data []byte, ok bool) {
 
 // importEvent returns the event for a batch. States alone can also go to the hosts of earlier releases.
 func importEvent(batch []admin.NewState) string {
-	for _, s := range batch {
-		if ids, _ := dedup.ParseMeta(s.IDs); s.Message != nil || ids.HasRequests() {
-			return admin.RestoreEvent
-		}
+	if slices.ContainsFunc(batch, hasWork) {
+		return admin.RestoreEvent
 	}
 	return admin.SetEvent
+}
+
+// hasWork reports whether s has a message or a request ID.
+func hasWork(s admin.NewState) bool {
+	ids, _ := dedup.ParseMeta(s.IDs)
+	return s.Message != nil || ids.HasRequests()
 }

@@ -43,6 +43,8 @@ func (b swapBackend) Scan(ctx context.Context, visit protocol.Visitor) error {
 	return scanStore(ctx, b.store, b.kind, visit)
 }
 
+type attachment = store.Attachment
+
 // A txBackend keeps the records of a kind with handlers.
 type txBackend struct {
 	store    TxStore
@@ -76,11 +78,13 @@ func (b txBackend) Commit(ctx context.Context, c store.Commit) (uint64, error) {
 	for _, m := range c.Send {
 		send = append(send, Message(m))
 	}
-	return b.store.Commit(ctx, Commit{
+	exported := Commit{
 		Kind: b.kind, Key: c.Key, Old: c.Old, State: c.State, Meta: c.Meta,
 		SetAlarm: c.SetAlarm, Alarm: c.Alarm.Time(), Send: send, Consume: c.Consume,
 		SetDocument: c.SetDocument, Document: c.Document, OmitRecord: c.OmitRecord,
-	})
+	}
+	store.AttachRequests(&exported, c.Requests)
+	return b.store.Commit(ctx, exported)
 }
 
 func (b txBackend) Scan(ctx context.Context, visit protocol.Visitor) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -52,7 +53,7 @@ type CopyStats struct {
 }
 
 // CopyStore copies all kinds of a stopped service to an empty store: the states with their versions,
-// documents and receipts, the deleted keys, and the messages and alarms with their times, attempts,
+// documents, receipts and request IDs, the deleted keys, and the messages and alarms with their times, attempts,
 // statuses and last errors. Fencing tokens therefore keep growing, parked rows stay parked, and paused kinds stay paused.
 // The destination gets an identity of its own, so hosts of the two stores refuse to work together.
 // CopyStore holds a few MiB of rows at a time.
@@ -80,7 +81,8 @@ func CopyStore(ctx context.Context, c CopyConfig) (CopyStats, error) {
 	}
 	log := cmp.Or(c.Logger, slog.Default())
 	timeout := cmp.Or(c.StoreTimeout, time.Minute)
-	stats, err := copyStore(ctx, copyEnd{from, "source", log, timeout}, copyEnd{to, "destination", log, timeout})
+	now := time.Now()
+	stats, err := copyStore(ctx, copyEnd{from, "source", log, timeout, now}, copyEnd{to, "destination", log, timeout, now})
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w; CopyConfig.StoreTimeout is %v", err, timeout)
 	}
@@ -134,7 +136,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 	if err := store.CopyFormat(ctx, from.own(), to.own(), source.id); err != nil {
 		return CopyStats{}, err
 	}
-	if _, err := to.walk(ctx, "erasing an unfinished copy", to.DeleteRows); err != nil {
+	if err := to.erase(ctx); err != nil {
 		return CopyStats{}, fmt.Errorf("erase the unfinished copy: %w", err)
 	}
 	statuses := newStatusCopy(from, to)
@@ -146,7 +148,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 			return fmt.Errorf("write to the destination: %w", err)
 		}
 		return statuses.add(ctx, rows.Queue)
-	})
+	}, to.writeRequests)
 	if err != nil {
 		return CopyStats{}, err
 	}
@@ -169,11 +171,11 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 
 // confirmEarlierCopy succeeds if the destination holds a finished copy that no host has changed.
 func confirmEarlierCopy(ctx context.Context, from, to copyEnd, source store.ID) (CopyStats, error) {
-	want, err := from.walk(ctx, "comparing", nil)
+	want, err := from.digest(ctx, "comparing")
 	if err != nil {
 		return CopyStats{}, err
 	}
-	got, err := to.walk(ctx, "comparing", nil)
+	got, err := to.digest(ctx, "comparing")
 	if err != nil {
 		return CopyStats{}, err
 	}
@@ -211,6 +213,7 @@ type copyEnd struct {
 	role    string
 	log     *slog.Logger
 	timeout time.Duration
+	began   time.Time // of the copy
 }
 
 func (e copyEnd) own() store.Backend {
@@ -226,6 +229,15 @@ func (e copyEnd) checkDocuments(rows Rows) error {
 	return nil
 }
 
+// erase deletes the rows of an unfinished copy.
+func (e copyEnd) erase(ctx context.Context) error {
+	if _, err := e.walk(ctx, "erasing an unfinished copy", e.DeleteRows, nil); err != nil {
+		return err
+	}
+	_, err := e.requests().Expire(ctx, math.MaxInt64)
+	return err
+}
+
 // An inspection is the condition of a store before a copy.
 type inspection struct {
 	id    store.ID
@@ -238,7 +250,7 @@ func (e copyEnd) inspect(ctx context.Context) (inspection, error) {
 		return inspection{}, fmt.Errorf("read the %s: %w", e.role, err)
 	}
 	found := errors.New("found a row")
-	_, err = e.walk(ctx, "inspecting", func(context.Context, Rows) error { return found })
+	_, err = e.walk(ctx, "inspecting", func(context.Context, Rows) error { return found }, nil)
 	if err == found {
 		return inspection{id: id}, nil
 	}
@@ -287,7 +299,7 @@ func (e copyEnd) mayBeEnqueuing(refusal error) bool {
 
 // verify returns an error unless the store holds exactly the rows that were copied.
 func (e copyEnd) verify(ctx context.Context, copied digest) error {
-	got, err := e.walk(ctx, "verifying", nil)
+	got, err := e.digest(ctx, "verifying")
 	if err == nil && got != copied {
 		return fmt.Errorf("the %s has changed during the copy: copied %v, and it now differs with %v; stop all hosts, and copy again",
 			e.role, copied.CopyStats, got.CopyStats)
@@ -295,18 +307,24 @@ func (e copyEnd) verify(ctx context.Context, copied digest) error {
 	return err
 }
 
+// digest reads all rows, and returns their digest.
+func (e copyEnd) digest(ctx context.Context, step string) (digest, error) {
+	return e.walk(ctx, step, nil, func(context.Context, string, string, []store.Request) error { return nil })
+}
+
 // walk reads all rows, passes each page to visit unless that is nil, and returns their digest. It omits
 // the rows of store.OwnKind, which describe one database and its hosts, except for pauses and errors.
-func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Context, Rows) error) (digest, error) {
+// If requests is nil, it also omits the table of request IDs.
+func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Context, Rows) error, requests requestVisitor) (digest, error) {
 	var d digest
 	var at walkPosition
 	logged := time.Now()
-	page := func() error {
+	page := func() (Rows, error) {
 		ctx, cancel := context.WithTimeout(ctx, e.timeout)
 		defer cancel()
 		rows, err := at.advance(ctx, e.BulkStore)
 		if err != nil {
-			return fmt.Errorf("read the %s: %w", e.role, err)
+			return rows, fmt.Errorf("read the %s: %w", e.role, err)
 		}
 		rows.Records = slices.DeleteFunc(rows.Records, func(r StoredRecord) bool {
 			return r.Kind == store.OwnKind && !store.BelongsInCopy(r.Key)
@@ -314,12 +332,16 @@ func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Conte
 		rows.Queue = slices.DeleteFunc(rows.Queue, func(m Message) bool { return m.Kind == store.OwnKind })
 		d.add(rows)
 		if visit == nil || len(rows.Records)+len(rows.Queue) == 0 {
-			return nil
+			return rows, nil
 		}
-		return visit(ctx, rows)
+		return rows, visit(ctx, rows)
 	}
 	for !at.done {
-		if err := page(); err != nil {
+		rows, err := page()
+		if err == nil && requests != nil {
+			err = e.walkRequests(ctx, rows.Records, &d, requests)
+		}
+		if err != nil {
 			return digest{}, err
 		}
 		if time.Since(logged) >= copyLogInterval {

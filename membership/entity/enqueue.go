@@ -54,6 +54,9 @@ type EnqueueItem[Req any] struct {
 
 	// At is the time until which the message waits, by the store's clock. The default is no delay.
 	At time.Time
+
+	// ID is the request ID; see [Method.EnqueueWithID]. The default is none.
+	ID string
 }
 
 // An ItemError reports the item for which [Method.EnqueueMany] has failed.
@@ -93,6 +96,15 @@ func (m Method[Req, Rep]) Enqueue(ctx context.Context, q Enqueuer, key string, r
 // EnqueueAt is like [Method.Enqueue] for a message that waits until the given time, by the store's clock.
 func (m Method[Req, Rep]) EnqueueAt(ctx context.Context, q Enqueuer, key string, req Req, at time.Time) error {
 	return m.enqueueError(m.enqueue(ctx, q, EnqueueItem[Req]{Key: key, Request: req, At: at}))
+}
+
+// EnqueueWithID is like [Method.Enqueue] for a request that may be repeated, such as a webhook. It shares the IDs of
+// [Method.CallWithID], and has its rules. Each call adds a message, and the receiver discards a repetition without
+// running the handler. It parks a message whose id belongs to another request, with [ErrRequestID].
+//
+// The message waits while its key is on a host that has no Store, or whose release lacks this method.
+func (m Method[Req, Rep]) EnqueueWithID(ctx context.Context, q Enqueuer, key, id string, req Req) error {
+	return m.enqueueError(m.enqueue(ctx, q, EnqueueItem[Req]{Key: key, Request: req, ID: id}))
 }
 
 // EnqueueMany is like [Method.Enqueue] for any number of messages, which take effect all or none. The SQL
@@ -151,10 +163,23 @@ func checkEnqueuer(ctx context.Context, q Enqueuer) error {
 }
 
 func (m Method[Req, Rep]) messageOf(ctx context.Context, item EnqueueItem[Req]) (Message, error) {
-	request, err := protocol.Encode(nil, nil, item.Request)
+	body, err := m.bodyOf(item)
 	header := store.Message{Kind: m.Kind, Key: item.Key, Method: m.Name, Due: item.At}
-	message, err := completeMessage(ctx, header, protocol.MessageBody{Request: request}, err)
+	message, err := completeMessage(ctx, header, body, err)
 	return Message(message), err
+}
+
+func (m Method[Req, Rep]) bodyOf(item EnqueueItem[Req]) (body protocol.MessageBody, err error) {
+	body.Request, err = protocol.Encode(nil, nil, item.Request)
+	if err != nil || item.ID == "" {
+		return body, err
+	}
+	id, err := protocol.IdentifyRequest(m.Kind, item.Key, protocol.MethodPrefix+m.Name, m.SharesIDs, item.ID, item.Request)
+	if err != nil {
+		return body, err
+	}
+	body.Identify(id)
+	return body, nil
 }
 
 func (m Method[Req, Rep]) enqueueError(err error) error {

@@ -58,11 +58,13 @@ const (
 	opPoll                  // any read of the queue's headers
 	opMeasure               // of a backlog
 	opScan
+	opReadRequests
 	opSwap // this and the following are writes
 	opCommit
 	opClaim
 	opChange // of rows in the queue
 	opPurge
+	opChangeRequests
 	opWriteRows
 )
 
@@ -217,6 +219,10 @@ func (s *faultyStore) AroundQueue(ctx context.Context, method string, run func(c
 	switch method {
 	case "Change":
 		op.name = opChange
+	case "ReadRequests":
+		op.name = opReadRequests
+	case "WriteRequests", "ExpireRequests":
+		op.name = opChangeRequests
 	case "Measure":
 		op.name = opMeasure
 	}

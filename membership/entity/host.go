@@ -135,6 +135,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 		h.delivery.Go(h.outbox.Run)
 		go h.pause.Run(h.life)
 		go h.mode.format().Follow(h.life)
+		go h.mode.requests().Sweep(h.life, h.log)
 	}
 	for key := range o.pinned {
 		go h.pool.KeepActive(key)

@@ -31,6 +31,9 @@ type mode interface {
 	// format returns the format of that store, or nil.
 	format() *store.Format
 
+	// requests returns the table of request IDs of that store, or nil.
+	requests() *store.Requests
+
 	// parts creates the parts. It is called once.
 	parts(t *table.Table, p code, deliveries dispatch.Config) modeParts
 
@@ -94,6 +97,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	m.id = id
 	m.client = newStoreClient(o.store, timed(newTxBackend(o.txStore, o.name)))
 	m.client.Fence.WatchID(identity, id)
+	m.requestTable = store.NewRequests(o.store, m.client, m.storedFormat)
 	records := timed(newTxBackend(o.txStore, store.OwnKind))
 	leases, lacks, err := leasesOf(ctx, o.txStore, records)
 	if err != nil {
@@ -145,6 +149,8 @@ func (memoryMode) storeID() string { return "" }
 
 func (memoryMode) format() *store.Format { return nil }
 
+func (memoryMode) requests() *store.Requests { return nil }
+
 func (memoryMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
 	out := dispatch.New(deliveries)
 	return modeParts{
@@ -177,7 +183,8 @@ type storeMode struct {
 	monitor   *health.Monitor
 
 	keepRequests time.Duration
-	storedFormat *store.Format // nil for a kind without handlers
+	requestTable *store.Requests // nil for a kind without handlers
+	storedFormat *store.Format   // nil for a kind without handlers
 }
 
 // A storeOutbox holds the roles of the outbox in store mode.
@@ -198,6 +205,8 @@ func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
 
 func (m *storeMode) format() *store.Format { return m.storedFormat }
 
+func (m *storeMode) requests() *store.Requests { return m.requestTable }
+
 func (m *storeMode) storeID() string { return m.id }
 
 func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
@@ -207,7 +216,8 @@ func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) mo
 	out := outbox.NewAdopting(own.outbox, deliveries)
 	sharing := &sharingDetector{cluster: deliveries.Routes.Router(deliveries.Kind).Cluster(), log: deliveries.Log}
 	m.commits = &commit.Store{
-		Life: deliveries.Life, Client: m.client, StoreID: m.id, KeepRequests: m.keepRequests,
+		Life: deliveries.Life, Kind: deliveries.Kind, Client: m.client, StoreID: m.id,
+		KeepRequests: m.keepRequests, Requests: m.requestTable,
 		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: own.sent,
 		Conflicted: sharing.noteConflict,
 		Epoch: func() context.Context {
@@ -221,7 +231,7 @@ func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) mo
 		scheduler:   own.scheduler,
 		messages:    out.Adopted,
 		destination: handoff.InStore{Life: deliveries.Life, Store: m.client, Table: t, Program: p, Log: deliveries.Log},
-		states:      admin.InStore{Store: m.client, Table: t, Pages: m.pages},
+		states:      admin.InStore{Store: m.client, Table: t, Pages: m.pages, Requests: m.requestTable},
 	}
 }
 

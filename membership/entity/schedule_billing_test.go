@@ -40,6 +40,8 @@ type invoice struct {
 	via  entity.Method[bill, receipt] // the call that leads to it, or none for Enqueue
 	work time.Duration
 
+	webhook bool // it is enqueued twice, with one request ID
+
 	// The mutex of billingModel guards these fields.
 	snoozes   int  // the runs that are yet to return RetryAfter
 	failures  int  // the runs that are yet to fail
@@ -141,6 +143,8 @@ func (m *billingModel) issue(r *rand.Rand, n int) {
 			inv.declined = true
 		case 6:
 			inv.snoozes = 1
+		default:
+			inv.webhook = inv.via.Name == "" && n%3 > 0
 		}
 	}
 	m.add(inv)
@@ -164,7 +168,7 @@ func (m *billingModel) submit(inv *invoice) {
 	ctx, cancel := context.WithTimeout(m.s.t.Context(), scheduleTimeout)
 	defer cancel()
 	if inv.via.Name == "" {
-		if err := payInvoice.EnqueueAt(ctx, m.s.store, inv.Key, inv.bill, inv.Due); err != nil {
+		if err := m.enqueue(ctx, inv); err != nil {
 			m.s.errorf("invoice %d: %v", inv.Invoice, err)
 		}
 		return
@@ -178,6 +182,17 @@ func (m *billingModel) submit(inv *invoice) {
 	if err := errors.Join(firstErr, secondErr); err != nil || first != second {
 		m.s.errorf("invoice %d: %s returned %v and then %v, with error %v", inv.Invoice, inv.via.Name, first, second, err)
 	}
+}
+
+func (m *billingModel) enqueue(ctx context.Context, inv *invoice) error {
+	if !inv.webhook {
+		return payInvoice.EnqueueAt(ctx, m.s.store, inv.Key, inv.bill, inv.Due)
+	}
+	first := entity.EnqueueItem[bill]{Key: inv.Key, Request: inv.bill, ID: strconv.Itoa(inv.Invoice)}
+	second := first
+	second.At = time.Now().Add(time.Duration(inv.Invoice%4) * time.Second)
+	m.s.count("webhooks")
+	return payInvoice.EnqueueMany(ctx, m.s.store, []entity.EnqueueItem[bill]{first, second})
 }
 
 // settle waits until each invoice is paid or parked, without an operator's help. It then repairs the parked ones.

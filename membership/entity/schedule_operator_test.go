@@ -115,7 +115,7 @@ func (m *billingModel) drop(ctx context.Context, a entity.Admin, r *rand.Rand) e
 	m.update(func() { inv.optional = true })
 	calm := m.s.watchOutages()
 	found, err := a.Drop(ctx, customerKind, id)
-	if found && err == nil && calm() {
+	if found && err == nil && calm() && !inv.webhook { // a webhook has a second message
 		m.update(func() { inv.dropped = time.Now() })
 	}
 	return err
@@ -161,6 +161,11 @@ func (m *billingModel) checkErasures() {
 		for _, r := range rows.Records {
 			if bytes.Contains(slices.Concat(r.State, r.Meta, r.Document), address) {
 				m.s.errorf("the record %s/%s has the address of the erased key %s", r.Kind, r.Key, key)
+			}
+		}
+		for _, row := range requestRows(m.s.t, m.s.store.Memory, customerKind, key) {
+			if bytes.Contains(row.Result, address) {
+				m.s.errorf("a request ID has the address of the erased key %s", key)
 			}
 		}
 		for _, row := range rows.Queue {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // This file holds the end of a schedule with customers: a rollback of all hosts, and a restore. The other
@@ -18,6 +19,7 @@ import (
 // A backup is a snapshot of the store.
 type backup struct {
 	rows      entity.Rows
+	requests  map[string][]store.Request // by key
 	submitted map[*invoice]bool
 }
 
@@ -97,7 +99,10 @@ func (m *billingModel) backUp() backup {
 		return backup{}
 	}
 	m.s.logf("backup")
-	b := backup{rows: m.dump(), submitted: make(map[*invoice]bool)}
+	b := backup{rows: m.dump(), submitted: make(map[*invoice]bool), requests: make(map[string][]store.Request)}
+	for _, r := range b.rows.Records {
+		b.requests[r.Key] = requestRows(m.s.t, m.s.store.Memory, customerKind, r.Key)
+	}
 	m.update(func() {
 		for _, inv := range m.invoices {
 			b.submitted[inv] = inv.submitted
@@ -126,7 +131,7 @@ func allPages[T any](t *testing.T, read func(ctx context.Context, cursor string)
 	}
 }
 
-// restore follows the manual's steps, and then repeats the calls with request IDs. The provider remembers its
+// restore follows the manual's steps, and then repeats the calls and messages with request IDs. The provider remembers its
 // charges, so all work that runs again must have its former Tx.ID.
 func (m *billingModel) restore(b backup) {
 	s := m.s
@@ -142,6 +147,12 @@ func (m *billingModel) restore(b backup) {
 	if err := s.store.WriteRows(s.t.Context(), b.rows); err != nil {
 		s.t.Fatal(err)
 	}
+	for key, rows := range b.requests {
+		if err := store.RequestTableOf(s.store).Write(s.t.Context(), customerKind, key, rows); err != nil {
+			s.t.Fatal(err)
+		}
+		s.update(func() { s.counts["restored-request-rows"] += len(rows) })
+	}
 	var calls []*invoice
 	m.update(func() {
 		for _, inv := range m.invoices {
@@ -149,7 +160,7 @@ func (m *billingModel) restore(b backup) {
 			if slices.Contains(m.erased, inv.Key) { // its replies may be gone
 				continue
 			}
-			if inv.via == payInvoice || inv.via == relayInvoice {
+			if inv.via == payInvoice || inv.via == relayInvoice || inv.webhook {
 				calls = append(calls, inv)
 			} else if !b.submitted[inv] {
 				inv.optional = true // the restore has undone its cause

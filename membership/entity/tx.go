@@ -140,7 +140,7 @@ func (t *transaction) begin(ctx context.Context, cluster *membership.Cluster, ke
 		t.hasRequestID = true
 	}
 	if inv.Message != "" {
-		t.id = cmp.Or(hex.EncodeToString(inv.TxID), inv.Message)
+		t.id = cmp.Or(t.id, hex.EncodeToString(inv.TxID), inv.Message)
 		t.delivery = &delivery{since: protocol.MessageTime(inv.Message), retries: inv.Retries}
 	}
 }

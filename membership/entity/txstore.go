@@ -202,6 +202,8 @@ type Commit struct {
 	// check that the key has no record. A host sets it if a message has left nothing worth keeping.
 	// A store may always ignore it, and must if Old, State, SetAlarm or SetDocument is set.
 	OmitRecord bool
+
+	attachment
 }
 
 // A Message is a row in the queue of a [TxStore]: a call of a method that has not

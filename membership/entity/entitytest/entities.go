@@ -146,5 +146,5 @@ func Sent[Req, Rep any](e *Env, m entity.Method[Req, Rep]) []Message[Req] {
 func requestOf(body []byte) []byte {
 	var b protocol.MessageBody
 	_ = wire.Unmarshal(body, &b) // Method.Send has encoded it
-	return b.Request
+	return b.Argument()
 }

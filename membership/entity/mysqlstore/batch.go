@@ -53,6 +53,9 @@ func (b *batch) apply() error {
 	if err := b.writeDocuments(); err != nil {
 		return err
 	}
+	if err := b.writeRequests(); err != nil {
+		return err
+	}
 	return b.writeQueue(now)
 }
 

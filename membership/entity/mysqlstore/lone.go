@@ -55,7 +55,7 @@ func (sh *shard) loneStatement(writes []*storage.Write) (statement string, args 
 // fitOneStatement reports whether the writes are few, and only replace existing states.
 func fitOneStatement(writes []*storage.Write) bool {
 	for _, w := range writes {
-		onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && !w.SetAlarm && !w.SetDocument
+		onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && len(w.Requests) == 0 && !w.SetAlarm && !w.SetDocument
 		if !onlyState || w.Old == 0 || len(w.State) == 0 || w.Swap != writes[0].Swap {
 			return false
 		}

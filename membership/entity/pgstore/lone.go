@@ -44,7 +44,7 @@ func newLoneStatements(fill func(string) string, intended string) loneStatements
 // lone returns the plain statement for w with its arguments, or "" if there is none. A write that
 // deletes from the queue has none, because only the function's settings make that use the index.
 func (s *statements) lone(w *storage.Write) (statement string, args []any) {
-	if w.Swap || w.SetDocument || delays(w) || len(w.Consume) > 0 || w.OmitRecord || len(w.State) > maxLoneState {
+	if w.Swap || w.SetDocument || outgrowsFunction(w) || len(w.Consume) > 0 || w.OmitRecord || len(w.State) > maxLoneState {
 		return "", nil
 	}
 	args = []any{w.ID[:], []byte(w.Kind), []byte(w.Key), int64(w.Old), blob(w.State), blob(w.Meta), s.tag}

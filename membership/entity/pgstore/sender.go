@@ -43,8 +43,8 @@ func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled 
 	if len(batch) == 0 {
 		return
 	}
-	// The statement for delayed messages locks the queue before it can set a lock timeout.
-	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, delays) {
+	// The statement for delayed messages or request IDs locks their table before it can set a lock timeout.
+	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
 	}
 	err := session.Run(context.Background(), func() error { return s.write(s.sql, session.Conn, batch, stalled) })

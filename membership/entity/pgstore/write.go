@@ -21,24 +21,54 @@ var errMissingRow = errors.New("a row is missing")
 
 var errOtherResult = errors.New("got the result of another statement")
 
-// commitStatements holds the SQL of a batch of commits. Documents and delayed messages each add an
-// argument to commitMany, so that only their users need further objects and privileges.
-type commitStatements struct{ commitMany, commitDocuments, commitDelayed, commitBoth string }
+// commitParts is a set of the optional parts of a batch of commits. Each adds an argument, in this order, so that
+// only its users need further objects and privileges.
+type commitParts int
 
-func newCommitStatements(t table, intended string) commitStatements {
-	fill := filler(t)
+const (
+	withDocuments commitParts = 1 << iota
+	withDelayed
+	withRequests
+
+	commitVariants = 1 << iota
+)
+
+// commitStatements holds the SQL of a batch of commits, for each set of parts.
+type commitStatements struct{ commitMany [commitVariants]string }
+
+func newCommitStatements(t table, intended string) (s commitStatements) {
+	for parts := range commitParts(commitVariants) {
+		s.commitMany[parts] = commitStatement(t, intended, parts)
+	}
+	return s
+}
+
+func commitStatement(t table, intended string, parts commitParts) string {
+	fill, params := filler(t), 10
+	nextParam := func() string {
+		params++
+		return "$" + strconv.Itoa(params)
+	}
 	commit := fill(`SELECT * FROM {commit}($1, {rows}, $6::text::json, $7::text::json, $8::text::json, $9::text::json)
 		WHERE `+intended) + ` AND ` + t.requireBound("_commit_v1")
-	documents := commit + ` AND ` + t.requireBound(documentsFunction) + fill(` AND {write_docs}(written, $11::bytea)`)
-	delayed := func(commit, param string) string {
-		return `WITH committed AS MATERIALIZED (` + commit + fill(`), delayed AS (
-				INSERT INTO {queue} (id, kind, key, method, body, created, due)
-				SELECT id, kind, key, method, body, greatest(due, now()), CASE WHEN due > now() THEN due ELSE now() + interval '2 seconds' END
-				FROM json_to_recordset(`+param+`::text::json) AS m (sender bytea, id text, kind bytea, key bytea, method bytea, body bytea, due timestamptz)
-				WHERE {bounded} AND position(sender IN (SELECT written FROM committed)) > 0
-			) SELECT * FROM committed`)
+	if parts&withDocuments != 0 {
+		commit += ` AND ` + t.requireBound(documentsFunction) + fill(` AND {write_docs}(written, `+nextParam()+`::bytea)`)
 	}
-	return commitStatements{commitMany: commit, commitDocuments: documents, commitDelayed: delayed(commit, "$11"), commitBoth: delayed(documents, "$12")}
+	var inserts string
+	if parts&withDelayed != 0 {
+		inserts += `, delayed AS (
+			INSERT INTO {queue} (id, kind, key, method, body, created, due)
+			SELECT id, kind, key, method, body, greatest(due, now()), CASE WHEN due > now() THEN due ELSE now() + interval '2 seconds' END
+			FROM json_to_recordset(` + nextParam() + `::text::json) AS m (sender bytea, id text, kind bytea, key bytea, method bytea, body bytea, due timestamptz)
+			WHERE {bounded} AND position(sender IN (SELECT written FROM committed)) > 0)`
+	}
+	if parts&withRequests != 0 {
+		inserts += `, moved AS (` + insertRequests(nextParam(), `position(home IN (SELECT written FROM committed)) > 0`) + `)`
+	}
+	if inserts == "" {
+		return commit
+	}
+	return `WITH committed AS MATERIALIZED (` + commit + `)` + fill(inserts) + ` SELECT * FROM committed`
 }
 
 // swap is the writeFunc of a Store.
@@ -77,7 +107,7 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool
 		}
 	}
 	r := newRows(batch)
-	var fresh, consumed, sent, alarms, documents, delayed objects
+	var fresh, consumed, sent, alarms, documents, delayed, requests objects
 	for i, w := range batch {
 		n := i + 1
 		if w.Swap {
@@ -103,6 +133,7 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool
 				delayed.add(n, m.Kind, m.Key, message+`,"sender":"\\x%x","due":"%s"`, m.ID, m.Method, m.Body, w.ID[:], alarmText(m.Due))
 			}
 		}
+		requests.addRequests(w.ID[:], w.Requests)
 		if w.SetDocument {
 			documents.addDocument(w.ID[:], w.Kind, w.Key, w.Document)
 		}
@@ -113,20 +144,25 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool
 		}
 	}
 	args := append(r.args(), fresh.arg(), consumed.arg(), sent.arg(), alarms.arg(), s.tag)
-	switch {
-	case len(documents) > 0 && len(delayed) > 0:
-		return query(conn, batch, s.commitBoth, append(args, documents.bytes(), delayed.arg()))
-	case len(documents) > 0:
-		return query(conn, batch, s.commitDocuments, append(args, documents.bytes()))
-	case len(delayed) > 0:
-		return query(conn, batch, s.commitDelayed, append(args, delayed.arg()))
+	var parts commitParts
+	if len(documents) > 0 {
+		parts |= withDocuments
+		args = append(args, documents.bytes())
 	}
-	return query(conn, batch, s.commitMany, args)
+	if len(delayed) > 0 {
+		parts |= withDelayed
+		args = append(args, delayed.arg())
+	}
+	if len(requests) > 0 {
+		parts |= withRequests
+		args = append(args, requests.arg())
+	}
+	return query(conn, batch, s.commitMany[parts], args)
 }
 
-// delays reports whether w sends a delayed message.
-func delays(w *storage.Write) bool {
-	return slices.ContainsFunc(w.Send, func(m entity.Message) bool { return !m.Due.IsZero() })
+// outgrowsFunction reports whether w has rows that no function writes: request IDs, or a delayed message.
+func outgrowsFunction(w *storage.Write) bool {
+	return len(w.Requests) > 0 || slices.ContainsFunc(w.Send, func(m entity.Message) bool { return !m.Due.IsZero() })
 }
 
 // query runs a statement that returns the concatenated IDs of the rows that it wrote, and the

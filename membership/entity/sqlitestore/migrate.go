@@ -42,7 +42,7 @@ func newSchemaStatements(fill func(string) string, table string) schemaStatement
 		checkColumns: []string{
 			fill(`SELECT kind, key, version, deleted, state, meta FROM {table} LIMIT 0`),
 			fill(`SELECT kind, {message} FROM {queue} LIMIT 0`),
-			fill(`SELECT home, name, content, expires, result FROM {requests} LIMIT 0`),
+			fill(`SELECT home, name, content, moved, expires, result FROM {requests} LIMIT 0`),
 		},
 	}
 }

@@ -55,6 +55,9 @@ func (s *Store) apply(tx *transaction, w *storage.Write, now int64) (err error) 
 	if err != nil || w.Version == 0 {
 		return err
 	}
+	if err := s.writeRequests(tx, w.ID[:], w.Requests); err != nil {
+		return err
+	}
 	if err := s.writeQueue(tx, w, now); err != nil || !w.SetDocument {
 		return err
 	}

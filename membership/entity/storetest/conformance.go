@@ -77,6 +77,8 @@ var checks = []struct {
 	{"TableChange", onTable(checkChange)},
 	{"TableConcurrentChanges", onTable(checkConcurrentChanges)},
 	{"TableMeasure", onTable(checkMeasure)},
+	{"Requests", onRequests(checkRequests)},
+	{"RequestExpiry", onRequests(checkRequestExpiry)},
 	{"QueueAdmin", optional(checkQueueAdmin)},
 	{"QueueEditor", optional(checkEditor)},
 	{"Scan", optional(checkScan)},

@@ -39,9 +39,7 @@ func (a *Activation) invoke(ctx context.Context, from genserver.From, inv *proto
 	if inv != nil { // null decodes to the zero invocation
 		r.Invocation = *inv
 	}
-	if r.Invocation.RequestID != nil {
-		r.Invocation.Store = "" // see protocol.RequestIDStore
-	}
+	r.Invocation.Normalize()
 	r.Delivery = h.delivered || r.Invocation.Message != ""
 	r.Context, r.From, r.Seen = ctx, from, r.Invocation.Seen
 
@@ -194,7 +192,7 @@ func (a *Activation) process(ctx context.Context, h *Handler, fn Func) error {
 		return err
 	}
 	r.Snapshot = a.saved
-	if err := a.committer.Deduplicate(&r.Run); err != nil {
+	if err := a.committer.Deduplicate(ctx, &r.Run); err != nil {
 		return err
 	}
 	var failure error

@@ -45,12 +45,18 @@ const (
 
 	// PartMessages has the messages to Request.Kinds.
 	PartMessages
+
+	// PartRequests has the request IDs of Request.Key that Request.Moved describes, in rows of up to Request.Limit bytes.
+	PartRequests
 )
 
 // An ExportedRow is a key or a message of an export.
 type ExportedRow struct {
 	Kind string   `cbor:"1,keyasint"`
 	Row  NewState `cbor:"2,keyasint"`
+
+	// Moved is nonzero for a key that has further request IDs.
+	Moved dedup.Moved `cbor:"3,keyasint,omitzero"`
 }
 
 // An ExportedMessage is a row of the queue. Its encoding is part of the format of an export file.
@@ -120,6 +126,8 @@ func (h *Host) export(ctx context.Context, q Request) (Reply, error) {
 		next, err = exportRecords(ctx, pages, q, &r)
 	case PartMessages:
 		next, err = exportMessages(ctx, pages, q, &r)
+	case PartRequests:
+		next, err = h.exportRequests(ctx, q, &r)
 	default:
 		err = oldHost(h.Self)
 	}
@@ -146,7 +154,7 @@ func (h *Host) exportStates(ctx context.Context, pages Pages, q Request, r *Repl
 			row.IDs = []byte(salts.Pack())
 		}
 		if len(row.State) > 0 {
-			r.Exported = append(r.Exported, ExportedRow{h.Kind, row})
+			r.Exported = append(r.Exported, ExportedRow{Kind: h.Kind, Row: row})
 		}
 		return readErr == nil
 	})
@@ -168,10 +176,22 @@ func exportRecords(ctx context.Context, pages Pages, q Request, r *Reply) (next 
 		if err != nil { // the import reports it
 			row.IDs = record.Meta
 		}
-		if len(record.State) > 0 || ids.HasRequests() {
-			r.Exported = append(r.Exported, ExportedRow{kind, row})
+		if len(record.State) > 0 || ids.HasRequests() || meta.Moved.Any(now) {
+			r.Exported = append(r.Exported, ExportedRow{kind, row, meta.Moved})
 		}
 	})
+}
+
+// exportRequests omits the rows of commits that have followed the export of the key's state. After an import, their
+// requests must run again.
+func (h *Host) exportRequests(ctx context.Context, q Request, r *Reply) (string, error) {
+	rows, next, err := h.States.(InStore).Requests.Page(ctx, h.Kind, string(q.Key), q.Cursor)
+	now := time.Now()
+	rows = slices.DeleteFunc(rows, func(row store.Request) bool { return !q.Moved.Has(row, now) })
+	for _, ids := range dedup.ExportRows(rows, q.Limit) {
+		r.Exported = append(r.Exported, ExportedRow{Kind: h.Kind, Row: NewState{Key: q.Key, IDs: []byte(ids)}})
+	}
+	return string(next), err
 }
 
 func exportMessages(ctx context.Context, pages Pages, q Request, r *Reply) (next string, _ error) {
@@ -183,7 +203,7 @@ func exportMessages(ctx context.Context, pages Pages, q Request, r *Reply) (next
 		r.noteKind(m.Kind)
 		if slices.Contains(q.Kinds, m.Kind) {
 			message := &ExportedMessage{r.Store, m.ID, m.Method, m.Body, m.Created.UnixMicro(), m.Due.UnixMicro(), m.Attempts}
-			r.Exported = append(r.Exported, ExportedRow{m.Kind, NewState{Key: []byte(m.Key), Message: message}})
+			r.Exported = append(r.Exported, ExportedRow{Kind: m.Kind, Row: NewState{Key: []byte(m.Key), Message: message}})
 		}
 	}
 	return next, err

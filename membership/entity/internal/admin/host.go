@@ -87,6 +87,8 @@ type InStore struct {
 	Store *store.Client
 	Table *table.Table
 	Pages Pages
+
+	Requests *store.Requests // nil for a kind without handlers
 }
 
 func (s InStore) committed(ctx context.Context, key, _ string) (store.Record, error) {
@@ -241,8 +243,8 @@ func describeRow(m store.Row) Pending {
 		p.ID = store.FailureKey("", m.Key, "")
 	}
 	var body protocol.MessageBody
-	if wire.Unmarshal(m.Body, &body) == nil && len(body.Request) <= maxPendingRequest {
-		p.Request = body.Request
+	if wire.Unmarshal(m.Body, &body) == nil && len(body.Argument()) <= maxPendingRequest {
+		p.Request = body.Argument()
 	}
 	return p
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
@@ -75,8 +76,9 @@ type Request struct {
 
 	Position Position `cbor:"30,keyasint,omitzero"` // of a rewrite
 
-	Part  Part     `cbor:"40,keyasint,omitempty"` // of an export
-	Kinds []string `cbor:"41,keyasint,omitempty"`
+	Part  Part        `cbor:"40,keyasint,omitempty"` // of an export
+	Kinds []string    `cbor:"41,keyasint,omitempty"`
+	Moved dedup.Moved `cbor:"42,keyasint,omitzero"`
 }
 
 // A NewState is the state for one key, either encoded or as JSON. If it has both, JSON is an edit of State.

@@ -126,7 +126,12 @@ func (h *Host) set(ctx context.Context, s NewState, q Request) (written bool, er
 		if q.Single {
 			next = h.successor(key, old, state, alarms)
 		}
-		err := h.replace(ctx, c, key, next, func(m *dedup.Meta) { m.RestoreRequests(&ids) })
+		document, err := h.Program.DocumentOf(key, next.State)
+		if err != nil {
+			return err
+		}
+		next.Document = document
+		err = c.Replace(ctx, next, &ids)
 		written = err == nil && !stays
 		return err
 	})
@@ -153,7 +158,13 @@ func (h *Host) handleDelete(ctx context.Context, q Request) (r Reply, err error)
 			return nil
 		}
 		r.Found = true
-		return h.replace(ctx, c, key, h.successor(key, old, nil, alarms), (*dedup.Meta).EraseRequestReplies)
+		document, err := h.Program.DocumentOf(key, nil)
+		if err != nil {
+			return err
+		}
+		next := h.successor(key, old, nil, alarms)
+		next.Document = document
+		return c.Delete(ctx, next)
 	})
 	if err != nil {
 		return Reply{}, err
@@ -162,15 +173,6 @@ func (h *Host) handleDelete(ctx context.Context, q Request) (r Reply, err error)
 		h.Log.Warn("an operator deleted the state of an entity", "key", key)
 	}
 	return r, nil
-}
-
-// replace commits s with its document.
-func (h *Host) replace(ctx context.Context, c commit.Committer, key string, s commit.Snapshot, edit func(*dedup.Meta)) (err error) {
-	s.Document, err = h.Program.DocumentOf(key, s.State)
-	if err != nil {
-		return err
-	}
-	return c.Replace(ctx, s, edit)
 }
 
 // successor returns the snapshot that replaces old with a state that has the given alarms. As after a

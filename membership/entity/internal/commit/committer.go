@@ -44,7 +44,7 @@ type Committer interface {
 	RepairDocument(ctx context.Context, s Snapshot) error
 
 	// Deduplicate sets r.Repeated and r.Result if the invocation of r has already taken effect.
-	Deduplicate(r *Run) error
+	Deduplicate(ctx context.Context, r *Run) error
 
 	// Commit makes r take effect. If it returns genserver.Later, it has held the reply, and answers
 	// the call through the activation. After any other error the activation's copy is stale.
@@ -57,10 +57,13 @@ type Committer interface {
 	Fence(ctx context.Context, s Snapshot) (version uint64, err error)
 
 	// Replace commits s without a run, after Load, even if that could not read the metadata. It keeps the
-	// receipts, to which it applies edit, and ends the backoff of the alarm.
-	Replace(ctx context.Context, s Snapshot, edit func(*dedup.Meta)) error
+	// receipts, adds the request IDs of an export, and ends the backoff of the alarm.
+	Replace(ctx context.Context, s Snapshot, exported *dedup.Meta) error
 
-	// Erase is like Replace for a snapshot without a state. It leaves no reply, and no error of the alarm.
+	// Delete is like Replace for a snapshot without a state. It leaves no data in the replies of request IDs.
+	Delete(ctx context.Context, s Snapshot) error
+
+	// Erase is like Delete. It leaves no reply at all, and no error of the alarm.
 	Erase(ctx context.Context, s Snapshot) error
 
 	// Wait blocks until no reply is held.
@@ -159,6 +162,9 @@ type Run struct {
 
 	// Deferred allows the committer to hold the reply. Otherwise Commit waits for the write.
 	Deferred bool
+
+	// duplicate marks a Repeated message that has yet to be consumed, because only its request ID is known.
+	duplicate bool
 }
 
 // A Reply is the answer to the call of a method, a view or an alarm.

@@ -21,18 +21,20 @@ type group struct {
 	ranAlarm bool
 	send     []store.Message
 	consume  []string
-	bytes    int // of send
+	bytes    int // of send, and of the results of request IDs
 
 	setDocument bool // last.Document must be written
 	unschedule  bool // the alarm's row is deleted, whatever alarms the key has
+	mayMove     bool // it adds a request ID; no other commit depends on their table
 	inDoubt     bool // a run follows an attempt in doubt
 
 	work time.Duration // of the handlers that a failed write would waste
 
 	// Set when the group is taken.
-	alarm   store.AlarmTime
-	meta    []byte
-	metaErr error
+	alarm    store.AlarmTime
+	meta     []byte
+	metaErr  error
+	requests []store.Request
 }
 
 // full reports whether the group has as many messages as one transaction may send.
@@ -53,7 +55,7 @@ func needsWrite(r *Run) bool {
 	case inv.Client != 0 && inv.InDoubt:
 		// An earlier attempt may still commit. Writing this run's receipt prevents that.
 		return true
-	case inv.RequestID != nil:
+	case inv.RequestID != nil && inv.Store == "":
 		// The same holds for the attempt of another caller, of which this one knows nothing.
 		return true
 	}
@@ -61,7 +63,7 @@ func needsWrite(r *Run) bool {
 }
 
 func (c *storeCommitter) Commit(ctx context.Context, r *Run) error {
-	if r.Repeated && r.Invocation.Store != "" {
+	if r.Repeated && r.Invocation.Store != "" && !r.duplicate {
 		// The message's row is already consumed. Consuming it again would fail the whole group.
 		return nil
 	}
@@ -137,7 +139,7 @@ func (c *storeCommitter) holdLocked(r *Run, write bool) {
 		}
 		// A failure is not kept, because a temporary one would last as long as the ID.
 		if inv.RequestID != nil && !r.Repeated && !r.Result.Failed() {
-			c.meta.AddRequest(inv.RequestID, r.Result, time.Now(), c.mode.KeepRequests)
+			c.addRequestLocked(g, r)
 		}
 	}
 	g.replies = append(g.replies, r.Reply)
@@ -214,6 +216,7 @@ func (c *storeCommitter) sealLocked(g *group) {
 		return
 	}
 	c.meta.Trim(time.Now())
+	c.sealRequestsLocked(g)
 	if !g.unschedule {
 		g.alarm = c.rowAlarmLocked(&g.last)
 	}
@@ -267,7 +270,7 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 	newAlarm := g.ranAlarm || g.alarm != c.alarm
 	w := store.Commit{
 		Key: c.key, Old: c.version, State: g.last.State, Meta: g.meta,
-		SetAlarm: newAlarm, Alarm: g.alarm, Send: g.send, Consume: g.consume,
+		SetAlarm: newAlarm, Alarm: g.alarm, Send: g.send, Consume: g.consume, Requests: g.requests,
 	}
 	if g.setDocument {
 		w.SetDocument = true
@@ -280,6 +283,9 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 	}
 	c.version = version
 	c.alarm = g.alarm
+	if len(g.requests) > 0 {
+		c.movedRequests(g.requests)
+	}
 	if newAlarm {
 		c.schedule(g.alarm, g.ranAlarm)
 	}

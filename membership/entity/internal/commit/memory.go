@@ -53,6 +53,8 @@ func (c *memoryCommitter) Admit(_ context.Context, inv *protocol.Invocation) (fl
 	switch {
 	case inv.Client != 0 && inv.Message == "": // the client expects a receipt, so its placement is out of date
 		return 0, protocol.ErrRetry
+	case inv.RequestID != nil: // the message waits for a host that can keep its ID
+		return 0, protocol.ErrOtherStore
 	case inv.Store != "" && !inv.Deletes:
 		// The caller will not delete the message's row, and this host cannot, so the message would be
 		// delivered forever.
@@ -76,7 +78,7 @@ func (c *memoryCommitter) Schedule(_ context.Context, s Snapshot) error {
 	return nil
 }
 
-func (c *memoryCommitter) Deduplicate(r *Run) (err error) {
+func (c *memoryCommitter) Deduplicate(_ context.Context, r *Run) (err error) {
 	inv := &r.Invocation
 	if inv.Client == 0 && inv.Store == "" {
 		return nil

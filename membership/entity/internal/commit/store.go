@@ -19,6 +19,7 @@ import (
 // Store is the [Mode] of a host with a store.
 type Store struct {
 	Life    context.Context // of the host
+	Kind    string
 	Client  *store.Client
 	StoreID string // empty for a kind without handlers
 	Alarms  Alarms
@@ -28,6 +29,9 @@ type Store struct {
 
 	// KeepRequests is how long the result of a call with a request ID is kept.
 	KeepRequests time.Duration
+
+	// Requests holds the request IDs of busy keys. It is nil for a kind without handlers.
+	Requests *store.Requests
 
 	// MayCreate reports whether no other host can hold the state of a key in memory. If not, that
 	// may change once the channel is closed.
@@ -44,6 +48,7 @@ type Store struct {
 
 	conflicts atomic.Uint64
 	dormant   dormantRecords
+	filter    nameFilter
 }
 
 // Open implements [Mode].
@@ -76,6 +81,7 @@ type storeCommitter struct {
 	next     group
 	held     int // the replies in next and in flight
 	meta     dedup.Meta
+	requests tableRequests
 	consumed dedup.RecentSet // the IDs of the messages that runs have consumed
 	latency  flow.Estimate   // of a group commit
 
@@ -162,6 +168,7 @@ func (c *storeCommitter) forget(generation uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.consumed = dedup.RecentSet{} // this database may still hold those messages
+	c.requests = tableRequests{}
 }
 
 // fetch reads the stored record. It does not report the key as new while its state may be in the
@@ -230,6 +237,10 @@ func (c *storeCommitter) adopt(r store.Record, guessed bool) (Snapshot, error) {
 	c.checked = time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// The filter may lack the rows of another writer, or of a commit whose outcome was unknown.
+	if c.broken || meta.Moved != c.meta.Moved {
+		c.requests = tableRequests{}
+	}
 	c.meta = meta
 	c.broken = err != nil
 	c.guessed = guessed
@@ -290,7 +301,16 @@ func (c *storeCommitter) schedule(at store.AlarmTime, ranAlarm bool) {
 	}
 }
 
-func (c *storeCommitter) Deduplicate(r *Run) (err error) {
+func (c *storeCommitter) Deduplicate(ctx context.Context, r *Run) error {
+	err := c.deduplicateAttempt(r)
+	if err != nil || r.Repeated || r.Invocation.RequestID == nil {
+		return err
+	}
+	return c.deduplicateRequest(ctx, r)
+}
+
+// deduplicateAttempt recognizes an earlier attempt of the same call or message.
+func (c *storeCommitter) deduplicateAttempt(r *Run) (err error) {
 	inv := &r.Invocation
 	if inv.Client == 0 && inv.Store == "" {
 		return nil
@@ -300,9 +320,6 @@ func (c *storeCommitter) Deduplicate(r *Run) (err error) {
 	switch {
 	case inv.Store == "":
 		r.Result, r.Repeated, err = c.meta.Lookup(inv)
-		if inv.RequestID != nil && !r.Repeated && err == nil {
-			r.Result, r.Repeated = c.meta.LookupRequest(inv.RequestID, time.Now())
-		}
 	case c.consumed.Has(inv.Message, time.Now()):
 		r.Result, r.Repeated = protocol.Result{protocol.ResultReply}, true
 	case c.meta.HasRow(inv.Message):

@@ -33,6 +33,8 @@ const (
 	cborBytes    = 2 << 5
 	cborArray    = 4 << 5
 	cborMap      = 5 << 5
+
+	cborTypeMask = 7 << 5
 )
 
 // ParseMeta decodes the metadata of a record, which may be empty.
@@ -46,6 +48,9 @@ func ParseMeta(data []byte) (Meta, error) {
 		metaAlarm: &m.Alarm, metaExpired: &m.expired, metaSessions: &m.sessions, metaRows: &m.rows,
 		metaOccurrences: &m.Occurrences, metaRequests: &m.requests, metaDocument: &m.Document, metaAlarms: &m.Alarms,
 		metaLatest: &m.latest,
+	}
+	if raw := m.unknown[metaRequests]; len(raw) > 0 && raw[0]&cborTypeMask == cborMap {
+		fields[metaRequests] = &movedRequests{&m.requests, &m.Moved}
 	}
 	for key, field := range fields {
 		if raw, ok := m.unknown[key]; ok && err == nil {
@@ -110,7 +115,11 @@ func (m *Meta) encodeKnown() []byte {
 		b[0]++
 		b = appendOccurrences(append(b, metaOccurrences), m.Occurrences)
 	}
-	if len(m.requests) > 0 {
+	switch {
+	case m.Moved != (Moved{}):
+		b[0]++
+		b = appendMovedRequests(append(b, metaRequests), m.requests, m.Moved)
+	case len(m.requests) > 0:
 		b[0]++
 		b = appendRequests(append(b, metaRequests), m.requests)
 	}

@@ -43,6 +43,9 @@ type Meta struct {
 	// Document is the hash of the key's stored document.
 	Document DocumentHash
 
+	// Moved describes the key's further requests.
+	Moved Moved
+
 	expired  int64 // the expiry watermark: the latest start of a call in a dropped session
 	sessions []session
 	requests []request
@@ -129,11 +132,13 @@ func (m *Meta) DataExpiry() (at store.AlarmTime) {
 	for _, r := range m.requests {
 		at = max(at, r.Expires)
 	}
-	return at
+	return max(at, m.Moved.Expires)
 }
 
-// holdsData reports false for a result of one byte after its tag, such as a boolean or an empty struct.
-func holdsData(result []byte) bool { return len(result) > 2 }
+// MaxBareResult is the length of a result with one byte after its tag, such as a boolean or an empty struct.
+const MaxBareResult = 2
+
+func holdsData(result []byte) bool { return len(result) > MaxBareResult }
 
 // Trim drops old sessions and requests, and then enforces maxReceiptBytes: first it drops the oldest results,
 // and then the oldest sessions. Refusing calls instead would let one caller block the key.

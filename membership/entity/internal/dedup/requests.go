@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Every commit of a key writes all its requests, so their number and the total size of their results are limited.
+// Every commit of a key writes the requests in its record. These limits apply if it cannot move them to a table.
 const (
 	maxRequests       = 2000
 	maxRequestResults = 256 << 10
@@ -34,6 +34,9 @@ type latestRequest struct {
 
 // LimitRequests applies a Kind.KeepRequests that may be shorter than the one under which the requests were added.
 func (m *Meta) LimitRequests(keep time.Duration, now time.Time) {
+	if m.Moved.Last != 0 {
+		m.Moved.Expires = min(m.Moved.Expires, store.AlarmTimeOf(m.Moved.Last.Time().Add(keep)))
+	}
 	if len(m.requests) == 0 {
 		return
 	}
@@ -47,30 +50,36 @@ func (m *Meta) LimitRequests(keep time.Duration, now time.Time) {
 	}
 }
 
-// LookupRequest returns the result of a call whose handler must not run: the first result of a request that
-// is repeated, or a failure if the ID belongs to another request or could not be kept.
-func (m *Meta) LookupRequest(id *protocol.RequestID, now time.Time) (r protocol.Result, found bool) {
+// FindRequest returns the request in the record that has a name.
+func (m *Meta) FindRequest(name [16]byte, now time.Time) (_ store.Request, found bool) {
 	m.expireRequests(now)
-	i := slices.IndexFunc(m.requests, func(r request) bool { return r.ID.Name == id.Name })
-	switch {
-	case i >= 0 && m.requests[i].ID.Content == id.Content:
-		return m.requests[i].Result, true
-	case i >= 0:
-		return protocol.Failure(protocol.ErrRequestID), true
-	case len(m.requests) >= maxRequests:
-		return protocol.Failure(fmt.Errorf("%w: the limit is %d within Kind.KeepRequests", protocol.ErrTooManyRequests, maxRequests)), true
+	for _, r := range m.requests {
+		if r.ID.Name == name {
+			return store.Request{ID: r.ID, Expires: r.Expires, Result: r.Result}, true
+		}
 	}
-	return nil, false
+	return store.Request{}, false
 }
 
-// AddRequest keeps the result of a request that [Meta.LookupRequest] has not found.
+// CheckRoom returns an error unless the record can keep n more requests.
+func (m *Meta) CheckRoom(n int) error {
+	if len(m.requests)+n > maxRequests {
+		return fmt.Errorf("%w: the limit is %d within Kind.KeepRequests; see docs/how-to/deduplicate-requests.md", protocol.ErrTooManyRequests, maxRequests)
+	}
+	return nil
+}
+
+// AddRequest keeps the result of a request that the key does not have.
 func (m *Meta) AddRequest(id *protocol.RequestID, r protocol.Result, now time.Time, keep time.Duration) {
 	m.latest = latestRequest{Name: id.Name, Written: max(m.latest.Written, store.AlarmTimeOf(now))}
 
 	// A short result points into its transaction, which the request must not keep alive.
 	m.requests = append(m.requests, request{ID: *id, Expires: store.AlarmTimeOf(now.Add(keep)), Result: slices.Clone(r)})
+}
 
-	// Dropping the largest result makes room for the new one, and spares the many small ones.
+// LimitResults follows [Meta.AddRequest] if the requests stay in the record. Dropping the largest result makes room
+// for the new one, and spares the many small ones.
+func (m *Meta) LimitResults() {
 	size, largest := 0, &m.requests[0]
 	for i := range m.requests {
 		kept := &m.requests[i]
@@ -86,6 +95,9 @@ func (m *Meta) AddRequest(id *protocol.RequestID, r protocol.Result, now time.Ti
 
 func (m *Meta) expireRequests(now time.Time) {
 	m.requests = slices.DeleteFunc(m.requests, func(r request) bool { return !r.Expires.Time().After(now) })
+	if !m.Moved.Any(now) {
+		m.Moved = Moved{}
+	}
 }
 
 func appendRequests(b []byte, requests []request) []byte {

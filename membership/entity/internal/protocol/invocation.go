@@ -69,6 +69,19 @@ type Invocation struct {
 
 	// TxID is that of the message's [MessageBody].
 	TxID []byte `cbor:"20,keyasint,omitempty"`
+
+	// Identified is that of the message's [MessageBody].
+	Identified *IdentifiedRequest `cbor:"24,keyasint,omitempty"`
+}
+
+// Normalize undoes the encodings that make the hosts of earlier releases refuse a request ID.
+func (inv *Invocation) Normalize() {
+	switch {
+	case inv.Identified != nil:
+		inv.Request, inv.RequestID = inv.Identified.Request, &inv.Identified.ID
+	case inv.RequestID != nil:
+		inv.Store = "" // see RequestIDStore
+	}
 }
 
 const (
@@ -88,6 +101,32 @@ type MessageBody struct {
 	// TxID, unless it is empty, is the entity.Tx.ID of the message's runs, in place of the ID of its row. Releases
 	// up to commit 1885cef ignore it.
 	TxID []byte `cbor:"3,keyasint,omitempty"`
+
+	// Identified replaces Request in a message with a request ID.
+	Identified *IdentifiedRequest `cbor:"4,keyasint,omitempty"`
+}
+
+// An IdentifiedRequest is an encoded request with its ID.
+type IdentifiedRequest struct {
+	_       struct{} `cbor:",toarray"`
+	ID      RequestID
+	Request []byte
+}
+
+// Identify gives the request of b an ID. Releases up to commit 1885cef would ignore that, so they get a request
+// that no handler can decode, and leave the message in the queue.
+func (b *MessageBody) Identify(id *RequestID) {
+	const cborBreak = 0xff
+	b.Identified = &IdentifiedRequest{ID: *id, Request: b.Request}
+	b.Request = []byte{cborBreak}
+}
+
+// Argument returns the encoded request, whether or not it has an ID.
+func (b *MessageBody) Argument() []byte {
+	if b.Identified != nil {
+		return b.Identified.Request
+	}
+	return b.Request
 }
 
 // A Receiver is the destination of a message.

@@ -294,6 +294,8 @@ func (c *call) classify(ctx context.Context, err error, located bool) (again boo
 		return false, c.undelivered(fmt.Errorf("the key's host does not support request IDs: %w", protocol.ErrOldHost))
 	case errors.Is(err, protocol.ErrBadState), errors.Is(err, protocol.ErrDocument), errors.Is(err, protocol.ErrOtherStore):
 		return false, err
+	case errors.Is(err, protocol.ErrRequestID), errors.Is(err, protocol.ErrTooManyRequests): // a message was refused
+		return false, err
 	case errors.Is(err, protocol.ErrConflict), errors.Is(err, protocol.ErrStore):
 		return c.policy != UntilRun, err
 	}

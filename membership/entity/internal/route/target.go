@@ -12,7 +12,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
-	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // TxKey is the context key under which the handler of a method, a view or an alarm finds its
@@ -52,19 +51,10 @@ func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, sharesIDs, id
 		return rep, err
 	}
 	if id != "" {
-		// A repetition may come from a release in which the request's type has another field.
-		content, err := wire.AppendSparse(nil, req)
+		inv.RequestID, err = protocol.IdentifyRequest(t.router.kind, key, t.event, sharesIDs, id, req)
 		if err != nil {
 			return rep, t.router.Undelivered(key, t.event, fmt.Errorf("%w: %w", transport.ErrBadRequest, err))
 		}
-		owner := t.event
-		if sharesIDs != "" {
-			owner = protocol.MethodPrefix + sharesIDs
-		}
-		if owner != t.event { // it is another request even with equal fields, or its caller would misread the reply
-			content = append(content, t.event...)
-		}
-		inv.RequestID = protocol.NewRequestID(t.router.kind, key, owner, id, content)
 		inv.Store = protocol.RequestIDStore
 	}
 	result, err := t.Invoke(ctx, key, inv, t.policy)

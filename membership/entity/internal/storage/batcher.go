@@ -46,6 +46,9 @@ type Write struct {
 	ID   [32]byte // the RowID
 	Swap bool     // keep Meta, and start a new row at version 1
 
+	// Requests lists the rows of [store.AttachRequests].
+	Requests []store.Request
+
 	// A SendFunc sets Version for a write that committed, Err for a write that failed,
 	// and neither for a conflict. It must honor OmitRecord, and then sets the version that the
 	// record would have had.
@@ -151,7 +154,7 @@ func (b *Batcher) Swap(ctx context.Context, kind, key string, old uint64, state 
 // Commit implements the method of [entity.TxStore].
 func (b *Batcher) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
 	c.OmitRecord = OmitsRecord(&c)
-	version, err := b.write(ctx, &Write{Commit: c})
+	version, err := b.write(ctx, &Write{Commit: c, Requests: store.AttachedRequests(&c)})
 	if c.OmitRecord {
 		return 0, err
 	}
@@ -205,6 +208,9 @@ func (w *Write) prepare() {
 	w.Send, w.Consume = slices.Clone(w.Send), slices.Clone(w.Consume)
 	w.Document = CleanDocument(w.Document)
 	w.size = len(w.Key) + len(w.State) + len(w.Meta) + len(w.Document)
+	for _, r := range w.Requests {
+		w.size += len(w.ID) + len(r.ID.Name) + len(r.Result)
+	}
 	for i, m := range w.Send {
 		w.Send[i].Body = bytes.Clone(m.Body)
 		w.size += len(m.Key) + len(m.Body)

@@ -20,6 +20,7 @@ const (
 const (
 	QueueSuffix     = "_queue"
 	DocumentsSuffix = "_docs"
+	RequestsSuffix  = "_requests"
 )
 
 // A LockError reports that a statement has had no effect, because another session holds a lock.

@@ -37,6 +37,7 @@ type needs uint8
 
 const (
 	consumesMessage needs = 1 << iota
+	movesRequests
 	setsDocument
 	setsAlarm
 	sendsMessage
@@ -66,6 +67,9 @@ func (w *Write) class() class {
 	if len(w.Consume) > 0 {
 		c.needs |= consumesMessage
 	}
+	if len(w.Requests) > 0 {
+		c.needs |= movesRequests
+	}
 	if w.SetDocument {
 		c.needs |= setsDocument
 	}
@@ -89,6 +93,8 @@ func (w *Write) uses(scope string) bool {
 		return w.Old == 0
 	case QueueSuffix:
 		return w.class().needs&(consumesMessage|setsAlarm|sendsMessage) != 0
+	case RequestsSuffix:
+		return len(w.Requests) > 0
 	case DocumentsSuffix:
 		return w.SetDocument
 	}

@@ -96,6 +96,9 @@ type Commit struct {
 	SetDocument bool
 	Document    []byte
 	OmitRecord  bool
+
+	// Requests must be empty unless [Requests.Open] has allowed them.
+	Requests []Request
 }
 
 // A Document is the encoded result of Kind.Document. It is immutable.

@@ -24,6 +24,7 @@ type activity uint8
 const (
 	writing activity = 1 << iota
 	writingDocuments
+	writingRequests
 	sendingMessages
 	readingQueue
 	changingQueue
@@ -36,6 +37,9 @@ func activitiesOf(w *Commit) activity {
 	set := writing
 	if w.SetDocument {
 		set |= writingDocuments
+	}
+	if len(w.Requests) > 0 {
+		set |= writingRequests
 	}
 	if len(w.Send) > 0 {
 		set |= sendingMessages

@@ -5,7 +5,8 @@ CREATE TABLE IF NOT EXISTS "clusterluck_entities_requests" (
 	home    bytea NOT NULL, -- the id of the key's state
 	name    bytea NOT NULL, -- a hash of the request ID
 	content bytea NOT NULL, -- a hash of the request
-	expires timestamptz NOT NULL,
+	moved   bigint NOT NULL, -- when it left the record of its key, in Unix microseconds
+	expires bigint NOT NULL,
 	result  bytea NOT NULL,
 	PRIMARY KEY (home, name)
 );

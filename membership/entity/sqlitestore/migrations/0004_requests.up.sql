@@ -4,6 +4,7 @@ CREATE TABLE IF NOT EXISTS "clusterluck_entities_requests" (
 	home    BLOB NOT NULL,
 	name    BLOB NOT NULL,
 	content BLOB NOT NULL,
+	moved   INTEGER NOT NULL,
 	expires INTEGER NOT NULL,
 	result  BLOB NOT NULL,
 	PRIMARY KEY (home, name)

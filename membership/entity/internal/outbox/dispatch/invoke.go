@@ -41,5 +41,6 @@ func InvocationOf(ctx context.Context, m *store.Message, inv protocol.Invocation
 	}
 	inv.Request, inv.Message = body.Request, m.ID
 	inv.TxID = body.TxID
+	inv.Identified = body.Identified
 	return ctx, inv, nil
 }

@@ -45,7 +45,9 @@ func Judge(a Attempt) Verdict {
 	case outcome == Blocked && a.Blocked >= 0:
 		v.Delay = BlockedDelay(a.Blocked)
 	}
-	if errors.Is(a.Err, protocol.ErrExhausted) || a.MaxAttempts > 0 && v.Failures >= a.MaxAttempts {
+	// A message that has the ID of another request would otherwise run once that ID has expired.
+	reusesID := errors.Is(a.Err, protocol.ErrRequestID) && Classify(a.Err) == Blocked
+	if reusesID || errors.Is(a.Err, protocol.ErrExhausted) || a.MaxAttempts > 0 && v.Failures >= a.MaxAttempts {
 		return Verdict{Status: store.StatusParked, Delay: store.ParkDelay, Failures: v.Failures}
 	}
 	if !a.Exact {

@@ -1,0 +1,151 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+const (
+	// requestPageBytes is the total size of results at which a page ends.
+	requestPageBytes = 4 << 20
+
+	// The pause between two sweeps doubles from minSweepPause while the table is not in use.
+	minSweepPause   = time.Minute
+	firstSweepPause = 15 * time.Minute
+	maxSweepPause   = time.Hour
+)
+
+var errNoRequestTable = fmt.Errorf("%w: the key has request IDs in a table that this Store hides; a wrapper must embed the store's own type", protocol.ErrBadState)
+
+// Requests gives a host access to the [RequestTable] of its store, with the limits and the errors of [Client.Read].
+// If there is none, the errors wrap ErrBadState. It is safe for concurrent use.
+type Requests struct {
+	table   RequestTable // may be nil
+	wrapped bool         // a wrapper may translate the records, which the rows would bypass
+	client  *Client
+	format  *Format
+	used    atomic.Bool // since the last sweep
+}
+
+// NewRequests returns the access to the table of s, which is the store of c. If f is nil, no commit adds rows.
+func NewRequests(s any, c *Client, f *Format) *Requests {
+	return &Requests{table: RequestTableOf(s), wrapped: TableOf(s) == nil, client: c, format: f}
+}
+
+// Exists reports whether the store has the table. It is false if r is nil.
+func (r *Requests) Exists() bool { return r != nil && r.table != nil && r.table.Exists() }
+
+// Open reports whether a commit may add rows. It is false if r is nil.
+func (r *Requests) Open() bool { return r != nil && !r.wrapped && r.format.Current() && r.Exists() }
+
+// Added records that a commit has added rows.
+func (r *Requests) Added() { r.used.Store(true) }
+
+// Find returns the row that has a name, or the zero Request.
+func (r *Requests) Find(ctx context.Context, kind, key string, name [16]byte) (Request, error) {
+	rows, err := r.read(ctx, RequestQuery{Kind: kind, Key: key, NameRange: NameRange{name[:], name[:]}, Limit: 1, MaxResult: requestPageBytes})
+	if len(rows) == 0 {
+		return Request{}, err
+	}
+	return rows[0], nil
+}
+
+// Heads returns the page of a key's rows that follows a cursor, with their results cut to a length. The first cursor is
+// empty, and so is next after the last page.
+func (r *Requests) Heads(ctx context.Context, kind, key string, cursor []byte, maxResult int) (rows []Request, next []byte, err error) {
+	rows, err = r.read(ctx, RequestQuery{Kind: kind, Key: key, NameRange: NamesAfter(cursor), Limit: MaxRequestRows, MaxResult: maxResult})
+	if len(rows) == MaxRequestRows {
+		next = bytes.Clone(rows[len(rows)-1].ID.Name[:])
+	}
+	return rows, next, err
+}
+
+// Page is like [Requests.Heads] for whole rows.
+func (r *Requests) Page(ctx context.Context, kind, key string, cursor []byte) (rows []Request, next []byte, _ error) {
+	const maxResult = requestPageBytes / MaxRequestRows
+	heads, next, err := r.Heads(ctx, kind, key, cursor, maxResult)
+	size := 0
+	for _, row := range heads {
+		if len(row.Result) == maxResult {
+			row, err = r.Find(ctx, kind, key, row.ID.Name)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		if row.Expires != 0 { // otherwise it has just been deleted
+			rows = append(rows, row)
+		}
+		size += len(row.Result)
+		if size >= requestPageBytes {
+			return rows, row.ID.Name[:], nil
+		}
+	}
+	return rows, next, err
+}
+
+// Write writes rows outside a commit. After an error, it may have done so.
+func (r *Requests) Write(ctx context.Context, kind, key string, rows []Request) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	_, err := useRequests(ctx, r, func(ctx context.Context) (struct{}, error) { return struct{}{}, r.table.Write(ctx, kind, key, rows) })
+	return err
+}
+
+// Expire deletes the rows of all kinds that expire before a time, in batches, and counts them.
+func (r *Requests) Expire(ctx context.Context, before AlarmTime) (deleted int, _ error) {
+	for r.Exists() {
+		n, err := useRequests(ctx, r, func(ctx context.Context) (int, error) { return r.table.Expire(ctx, before) })
+		deleted += n
+		if err != nil || n < MaxRequestRows {
+			return deleted, err
+		}
+	}
+	return deleted, nil
+}
+
+// Sweep deletes expired rows until ctx is done. An idle host sends one statement an hour, for the rows of hosts that
+// have stopped. Sweep returns at once if r is nil.
+func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
+	pause, last := firstSweepPause, time.Now()
+	for r != nil && r.table != nil {
+		select {
+		case <-time.After(minSweepPause):
+		case <-ctx.Done():
+			return
+		}
+		used := r.used.Swap(false)
+		if !r.format.Current() || !used && time.Since(last) < pause {
+			continue
+		}
+		// One clock that is ahead must not delete the rows of every host early.
+		now := time.Now().Add(min(r.client.Clock.Offset(), 0))
+		deleted, err := r.Expire(ctx, AlarmTimeOf(now))
+		if err != nil && ctx.Err() == nil && !r.client.Outcomes.Down() {
+			log.Warn("cannot delete expired request IDs", "err", err)
+		}
+		last = time.Now()
+		pause = min(2*pause, maxSweepPause)
+		if used || deleted > 0 {
+			pause = minSweepPause
+		}
+	}
+}
+
+func (r *Requests) read(ctx context.Context, q RequestQuery) ([]Request, error) {
+	return useRequests(ctx, r, func(ctx context.Context) ([]Request, error) { return r.table.Read(ctx, q) })
+}
+
+// useRequests runs an operation that is safe to repeat.
+func useRequests[T any](ctx context.Context, r *Requests, op func(context.Context) (T, error)) (none T, _ error) {
+	if r == nil || r.table == nil {
+		return none, errNoRequestTable
+	}
+	return read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (T, error) { return op(ctx) })
+}

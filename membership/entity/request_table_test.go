@@ -1,0 +1,289 @@
+package entity_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// depositMany deposits 1 with each ID from first to last. The key has no other deposits, so each reply equals its ID.
+func (b *bank) depositMany(key string, first, last int) {
+	b.t.Helper()
+	for n := first; n <= last && !b.t.Failed(); n++ {
+		b.depositWithID("n1", key, strconv.Itoa(n), 1, n, nil)
+	}
+}
+
+// requestRows returns the rows of a key in the table of request IDs.
+func requestRows(t *testing.T, s *storetest.Memory, kind, key string) []store.Request {
+	q := store.RequestQuery{Kind: kind, Key: key, NameRange: store.NamesAfter(nil), Limit: math.MaxInt, MaxResult: math.MaxInt}
+	rows, err := store.RequestTableOf(s).Read(t.Context(), q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rows
+}
+
+func (b *bank) wantRequestRows(key string, want int) {
+	b.t.Helper()
+	if got := len(requestRows(b.t, b.store.Memory, "account", key)); got != want {
+		b.t.Errorf("the table has %d request IDs of %s, want %d", got, key, want)
+	}
+}
+
+func (b *bank) countOps(name opName) *atomic.Int64 {
+	n := new(atomic.Int64)
+	b.store.before(name, func(context.Context, storeOp) error {
+		n.Add(1)
+		return nil
+	})
+	return n
+}
+
+// reopen replaces the only host with one on s.
+func (b *bank) reopen(s entity.Store) {
+	b.hosts["n1"].Close()
+	b.kind.Store = s
+	b.start(b.Node("n1"))
+}
+
+func (b *bank) localAdmin() entity.Admin {
+	return entity.Admin{Kernel: b.Node("n1").Kernel(), Node: "n1"}
+}
+
+func (b *bank) succeed(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// echoWithID makes a request whose reply is data.
+func (b *bank) echoWithID(id string, data []byte, wantErr error) {
+	b.t.Helper()
+	b.scripts.Store(script(id), func(context.Context, *accountTx) ([]byte, error) { return data, nil })
+	got, err := runScript.CallWithID(b.t.Context(), b.Node("n1"), "k", id, script(id))
+	if !errors.Is(err, wantErr) || err == nil && !bytes.Equal(got, data) {
+		b.t.Errorf("request %s: got %d bytes and error %v, want %d and %v", id, len(got), err, len(data), wantErr)
+	}
+}
+
+func TestRequestIDsHaveAFlatCost(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		reads := b.countOps(opReadRequests)
+		b.depositMany("k", 1, 2100)
+		b.reopen(b.store)
+		b.depositMany("k", 2101, 3000)
+		if size := len(b.storedMeta("k")); size > 1000 || reads.Load() > 60 {
+			t.Errorf("got %d bytes of metadata and %d reads, want at most 1000 and 60", size, reads.Load())
+		}
+		b.depositMany("k", 1, 3000)
+		b.depositWithID("n1", "k", "7", 2, 0, entity.ErrRequestID)
+		b.wantBalance("k", 3000)
+	})
+}
+
+func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
+	for name, fault := range map[string]func(commit func() error) error{
+		"slow":       func(commit func() error) error { return commit() },
+		"failed":     func(func() error) error { return errCut },
+		"reply lost": loseReply,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				b.depositMany("k", 1, 31)
+				var repetition sync.WaitGroup
+				b.store.failNext(func(commit func() error) error {
+					repetition.Go(func() { b.depositMany("k", 20, 20) })
+					elapse(100 * time.Millisecond)
+					return fault(commit)
+				})
+				b.depositMany("k", 32, 32)
+				repetition.Wait()
+				b.depositMany("k", 1, 33)
+				b.wantRequestRows("k", 32)
+			})
+		})
+	}
+}
+
+func TestHostsDeleteExpiredRequestIDs(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 3 * time.Minute}, func(t *testing.T, b *bank) {
+		b.depositMany("k", 1, 1200)
+		elapse(3*time.Minute - time.Second)
+		b.wantRequestRows("k", 1200)
+		b.reopen(b.store) // this host knows nothing of the rows
+		statements := b.countOps(opChangeRequests)
+		elapse(15*time.Minute + time.Second)
+		b.wantRequestRows("k", 0)
+		if n := statements.Load(); n != 3 {
+			t.Errorf("got %d statements, want one for each of 3 batches", n)
+		}
+		b.depositWithID("n1", "k", "1", 1, 1201, nil)
+	})
+}
+
+func TestShorterKeepRequestsAppliesToTheTable(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.depositMany("k", 1, 16)
+		elapse(time.Minute)
+		b.depositMany("k", 17, 32)
+		b.kind.KeepRequests = 30 * time.Second
+		b.reopen(b.store)
+		b.depositMany("k", 17, 32)
+		b.depositWithID("n1", "k", "1", 1, 33, nil)
+	})
+}
+
+func TestRequestIDsMoveOnlyAfterUpgradeStore(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.succeed(b.store.DeleteRows(t.Context(), entity.Rows{Records: []entity.StoredRecord{{Kind: ownKind, Key: "format"}}}))
+		b.reopen(b.store)
+		b.depositMany("k", 1, 2000)
+		b.depositWithID("n1", "k", "2001", 1, 0, entity.ErrTooManyRequests)
+		b.succeed(deposit.EnqueueWithID(t.Context(), b.store, "k", "2001", 1))
+		elapse(time.Second)
+		b.wantBalance("k", 2000)
+		b.wantRequestRows("k", 0)
+
+		_, err := b.localAdmin().UpgradeStore(t.Context())
+		b.succeed(err)
+		elapse(time.Minute)
+		b.wantRequestRows("k", 2001)
+		b.depositMany("k", 1990, 2002)
+	})
+}
+
+func TestWrapperAddsNoRequestRowsAndIgnoresNone(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.depositMany("k", 1, 16)
+		b.reopen(struct{ *storetest.Memory }{b.store.Memory})
+		b.depositMany("k", 1, 40)
+		b.wantRequestRows("k", 16)
+		b.reopen(struct{ entity.TxStore }{b.store.Memory})
+		b.depositWithID("n1", "k", "1", 1, 0, entity.ErrBadState)
+		b.deposit("k", 1, 41)
+	})
+}
+
+func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
+	for _, erase := range []func(entity.Admin, context.Context, string, string) (bool, error){entity.Admin.Erase, entity.Admin.Delete} {
+		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			secret := []byte("the door code is 0000")
+			b.deposit("k", 1, 1)
+			for n := range 640 {
+				b.echoWithID(strconv.Itoa(n), secret, nil)
+			}
+			_, err := erase(b.localAdmin(), t.Context(), "account", "k")
+			b.succeed(err)
+			for _, row := range requestRows(t, b.store.Memory, "account", "k") {
+				if bytes.Contains(row.Result, secret) {
+					t.Fatalf("the row %x has its reply", row.ID.Name)
+				}
+			}
+			elapse(3 * time.Minute)
+			if n, _, err := b.store.Purge(t.Context(), "account", "", time.Second); n != 0 || err != nil {
+				t.Errorf("Purge = %d, %v, want it to spare a key with request IDs", n, err)
+			}
+			b.echoWithID("7", secret, genserver.ErrBadReply)
+		})
+	}
+}
+
+func TestCopyStoreKeepsRequestRows(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		large := make([]byte, 900<<10)
+		b.depositMany("k", 1, 600)
+		for _, id := range strings.Fields("a b c d e f") {
+			b.echoWithID(id, large, nil)
+		}
+		b.hosts["n1"].Close()
+		to := newFaultyStore()
+		if _, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: b.store, To: struct{ entity.BulkStore }{to}}); !errors.Is(err, entity.ErrConfig) {
+			t.Errorf("a copy to a store without the table: got error %v, want ErrConfig", err)
+		}
+		_, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: b.store, To: to})
+		b.succeed(err)
+		b.store = to
+		b.reopen(to)
+		b.wantRequestRows("k", 606)
+		b.depositMany("k", 1, 601)
+		b.echoWithID("a", large, nil)
+	})
+}
+
+func TestExportHasTheRequestRowsOfItsStates(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		ctx, a := t.Context(), b.localAdmin()
+		large := make([]byte, 600<<10)
+		for _, id := range strings.Fields("a b c") {
+			b.echoWithID(id, large, nil)
+		}
+		b.depositMany("k", 1, 600)
+		b.depositMany("deleted", 1, 16)
+		_, err := a.Delete(ctx, "account", "deleted")
+		b.succeed(errors.Join(err, a.Pause(ctx, "account")))
+		var items []entity.Item[any]
+		for x, err := range a.Export(ctx, []string{"account"}, entity.ExportOptions{Pending: true}) {
+			b.succeed(err)
+			items = append(items, entity.Item[any]{Key: x.Key, State: x})
+			b.depositMany("k", 601, 640) // the exported state lacks these, so they must run again
+		}
+
+		b.store = newFaultyStore()
+		b.reopen(b.store)
+		for range 2 {
+			results, err := a.Import(ctx, "account", items, entity.ImportOptions{})
+			b.succeed(err)
+			for _, r := range results {
+				b.succeed(r.Err)
+			}
+			slices.Reverse(items)
+		}
+		b.depositMany("k", 1, 640)
+		b.wantBalance("k", 640)
+		b.echoWithID("a", large, nil)
+		b.depositMany("deleted", 1, 16)
+		b.wantBalance("deleted", 0)
+	})
+}
+
+func TestEnqueuedRequestRunsOnce(t *testing.T) {
+	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		ctx := t.Context()
+		var items []entity.EnqueueItem[int]
+		for n := range 100 {
+			items = append(items, entity.EnqueueItem[int]{Key: "k", ID: strconv.Itoa(1 + n/2), Request: 1})
+		}
+		b.depositMany("k", 1, 5)
+		for range 2 {
+			b.succeed(deposit.EnqueueMany(ctx, b.store, items))
+			b.succeed(deposit.EnqueueWithID(ctx, b.store, "k", "fails at first", -60))
+			elapse(5 * time.Second)
+		}
+		b.deposit("k", 100, 150)
+		b.succeed(deposit.EnqueueWithID(ctx, b.store, "k", "1", 7))
+		elapse(time.Minute)
+		b.wantBalance("k", 90)
+		b.depositWithID("n1", "k", "fails at first", -60, 90, nil)
+
+		rows, err := b.localAdmin().Pending(ctx, "account", 10)
+		b.succeed(err)
+		if len(rows) != 1 || !rows[0].Parked || !bytes.Equal(rows[0].Request, []byte{7}) || !strings.Contains(rows[0].Error, entity.ErrRequestID.Error()) {
+			t.Errorf("got the rows %+v, want only the other request, parked", rows)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package sqlitestore
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// A requestTable implements [store.RequestTable].
+type requestTable struct{ *Store }
+
+func (t queueTable) Requests() store.RequestTable { return requestTable(t) }
+
+// requestStatements holds the SQL of a [requestTable].
+type requestStatements struct{ readRequests, writeRequest, expireRequests string }
+
+func newRequestStatements(fill func(string) string) requestStatements {
+	return requestStatements{
+		readRequests: fill(`SELECT name, content, moved, expires, substr(result, 1, ?5) FROM {requests}
+			WHERE home = ?1 AND name BETWEEN ?2 AND ?3 ORDER BY name LIMIT ?4`),
+		writeRequest:   fill(`REPLACE INTO {requests} (home, name, content, moved, expires, result) VALUES (?1, ?2, ?3, ?4, ?5, ?6)`),
+		expireRequests: fill(`DELETE FROM {requests} WHERE rowid IN (SELECT rowid FROM {requests} WHERE expires < ?1 ORDER BY expires LIMIT ?2)`),
+	}
+}
+
+func (t requestTable) Exists() bool { return t.schema.Current().Requests }
+
+func (t requestTable) Read(ctx context.Context, q store.RequestQuery) ([]store.Request, error) {
+	args := []any{storage.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult}
+	scan := func(rows *sql.Rows, r *store.Request) error { return storage.ScanRequest(rows, r) }
+	rows, err := query(ctx, t.Store, t.sql.readRequests, args, false, scan)
+	return rows, wrap("read request IDs", err)
+}
+
+func (t requestTable) Write(ctx context.Context, kind, key string, rows []store.Request) error {
+	err := t.update(ctx, func(tx *transaction) error { return t.writeRequests(tx, storage.RowID(kind, key), rows) })
+	return wrap("write request IDs", err)
+}
+
+func (t requestTable) Expire(ctx context.Context, before store.AlarmTime) (int, error) {
+	var deleted int64
+	err := t.update(ctx, func(tx *transaction) (err error) {
+		deleted, err = tx.change(t.sql.expireRequests, int64(before), store.MaxRequestRows)
+		return err
+	})
+	return int(deleted), wrap("delete request IDs", err)
+}
+
+func (s *Store) writeRequests(tx *transaction, home []byte, rows []store.Request) error {
+	for _, row := range rows {
+		if _, err := tx.exec(s.sql.writeRequest, storage.RequestValues(home, row)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
