@@ -77,8 +77,14 @@ func checkBackupGuide(t *testing.T, newDatabase func(name string) guideDatabase)
 	requests := make(map[string]customer)
 	subscribe := func(key string, c customer) {
 		requests[key] = c
-		_, err := entity.Method[customer, string]{Kind: "customer", Name: "subscribe"}.CallWithID(ctx, f.node, key, "id", c)
-		must(t, err)
+		ids := 1
+		if key == fmt.Sprint(customers-1) { // enough for their own table
+			ids = 20
+		}
+		for id := range ids {
+			_, err := entity.Method[customer, string]{Kind: "customer", Name: "subscribe"}.CallWithID(ctx, f.node, key, fmt.Sprint(id), c)
+			must(t, err)
+		}
 	}
 	awaitQueue := func(kind string, want int, parked bool) {
 		f.await(fmt.Sprint(kind, " has ", want, " rows"), func() bool {

@@ -180,7 +180,7 @@ func (m *billingModel) submit(inv *invoice) {
 	first, firstErr := inv.via.CallWithID(ctx, m.s.client, key, id, inv.bill)
 	second, secondErr := inv.via.CallWithID(ctx, m.s.client, key, id, inv.bill)
 	if err := errors.Join(firstErr, secondErr); err != nil || first != second {
-		m.s.errorf("invoice %d: %s returned %v and then %v, with error %v", inv.Invoice, inv.via.Name, first, second, err)
+		m.s.errorf("invoice %d: %s returned the runs %d and %d, with error %v", inv.Invoice, inv.via.Name, first.Run, second.Run, err)
 	}
 }
 

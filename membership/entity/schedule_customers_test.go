@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -37,6 +38,16 @@ type bill struct {
 type receipt struct {
 	Address string
 	Run     int
+	Terms   string
+}
+
+// receiptFor makes some receipts so long that their keys move their request IDs to the table.
+func (s *schedule) receiptFor(b bill) receipt {
+	r := receipt{Address: b.Address, Run: s.nextID()}
+	if b.Invoice%4 == 0 {
+		r.Terms = strings.Repeat(".", 4<<10)
+	}
+	return r
 }
 
 // A customerV1 is the state of the first release.
@@ -69,7 +80,7 @@ func (s *schedule) startCustomers(ctx context.Context, n *scheduleNode, release 
 	k.Handlers = append(k.Handlers,
 		entity.Handle(setLateFee, func(_ context.Context, tx *entity.Tx[customerV2], b bill) (receipt, error) {
 			tx.State.LateFee = b
-			return receipt{b.Address, s.nextID()}, nil
+			return s.receiptFor(b), nil
 		}),
 		entity.Alarm(func(c *customerV2) time.Time { return c.LateFee.Due }, func(ctx context.Context, tx *entity.Tx[customerV2]) error {
 			fee := tx.State.LateFee
@@ -88,15 +99,15 @@ func commonRelease[S any](m *billingModel, n *scheduleNode, of func(*S) *custome
 		Document: func(state *S) any { return of(state).document() },
 		Handlers: []entity.Handler[S]{
 			entity.Handle(payInvoice, func(ctx context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
-				return receipt{b.Address, m.s.nextID()}, m.pay(ctx, n, tx, of(tx.State), b)
+				return m.s.receiptFor(b), m.pay(ctx, n, tx, of(tx.State), b)
 			}),
 			entity.Handle(relayInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				payInvoice.SendAt(tx, b.Key, b, b.Due)
-				return receipt{Run: m.s.nextID()}, nil
+				return m.s.receiptFor(bill{Invoice: b.Invoice}), nil
 			}),
 			entity.Handle(setRenewal, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				of(tx.State).Renewal = b
-				return receipt{b.Address, m.s.nextID()}, nil
+				return m.s.receiptFor(b), nil
 			}),
 			entity.Alarm(func(state *S) time.Time { return of(state).Renewal.Due }, func(_ context.Context, tx *entity.Tx[S]) error {
 				payInvoice.Send(tx, tx.Key(), of(tx.State).Renewal)
