@@ -11,6 +11,17 @@
 // so the owner of an entity can differ from [membership.Cluster.Owner]. A host stops its
 // entities while fewer than Config.MinMembers members are live.
 //
+// # What an application needs
+//
+//   - To define a kind: [Kind], [Method], [View], [Handle], [HandleView], [Alarm] and [Tx].
+//   - To run it: [Start] and [Host], or package service, which also starts and stops the node.
+//   - To make it durable: a store from package sqlitestore, pgstore or mysqlstore.
+//   - To reach it: [Method.Call], [View.Call], and [Method.Enqueue] with an [Enqueuer].
+//   - To operate it: [Admin], [StoreAdmin] and [CopyStore].
+//   - To test it: package entitytest.
+//
+// The types in the last section, "Writing a store", matter only to the author of a store.
+//
 // # Methods
 //
 // A [Method] is a transaction on one key. Its handler may run more than once, but at most one
@@ -95,4 +106,20 @@
 // Outgoing interceptors see each call once, however many attempts it takes. Hosts and clients
 // also call the servers "$kind:host" and "$entities:node", and an interceptor must let those
 // calls pass. An [Admin] calls "$entities:admin", and so does each node that forwards its requests.
+//
+// # Writing a store
+//
+// A [Store] keeps states, which suffices for handlers with Init. Methods need a [TxStore], which
+// adds a queue; its data types are [Record], [Commit], [Message] and [Backlog]. Each further
+// interface is optional:
+//
+//   - [LeaseStore], with [QueueQuery], [QueueEntry] and [QueueChange], lets hosts schedule deliveries.
+//   - [VersionFetcher] makes views cheaper.
+//   - [Scanner] lists keys, and [Purger] removes the records of deleted ones.
+//   - [QueueAdmin], [QueueEditor] and [DelayedLister] let an operator inspect and repair the queue.
+//   - [DocumentStore] keeps a [Document] beside each state.
+//   - [Enqueuer], [BulkEnqueuer] and [TxEnqueuer] accept messages from outside a handler.
+//   - [BulkStore], with [Rows] and [StoredRecord], supports [CopyStore].
+//
+// Package storetest has the conformance suites, and docs/how-to/write-a-store.md the steps.
 package entity
