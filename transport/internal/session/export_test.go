@@ -70,9 +70,6 @@ func (l *Local) AppendPayload(to string) ([]byte, error) {
 	return p.encode()
 }
 
-// AddressOf returns the key under which a gate counts connections from a.
-func AddressOf(a net.Addr) string { return addressOf(a) }
-
 // Remembered returns the number of addresses for which g remembers failures.
 func (g *Gate) Remembered() int {
 	g.mu.Lock()
