@@ -173,6 +173,8 @@ func (c *Cluster) RegisterEntityHost(h EntityHost) (cancel func()) {
 
 // ReportEntities is like [Cluster.RegisterEntityHost] for a host that cannot be told to
 // drain. The function cancel does not call stats, and the host's counters end with it.
+//
+// Deprecated: Use [Cluster.RegisterEntityHost], and leave EntityHost.Drain nil.
 func (c *Cluster) ReportEntities(stats func() EntityStats) (cancel func()) {
 	host := c.addHost(EntityHost{Stats: stats})
 	return func() { c.entities.Remove(host, EntityStats{}) }

@@ -15,12 +15,12 @@ import (
 )
 
 // ReservedMetaPrefix is the prefix of the metadata keys that are reserved for libraries.
-// Once such a key is set with [Cluster.SetMetaKey], [Cluster.SetMeta] does not change it.
+// Once such a key is set with [Cluster.SetMetaKeys], [Cluster.SetMeta] does not change it.
 const ReservedMetaPrefix = "$clusterluck/"
 
 // SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.
 // The other members emit a [Changed] event; this node does not. Keys that a library has
-// claimed with [Cluster.SetMetaKey] stay as they are, whether or not meta has them.
+// claimed with [Cluster.SetMetaKeys] stay as they are, whether or not meta has them.
 //
 // If the CBOR encoding of the metadata, including those keys, would exceed 1,024 bytes, or
 // a key or value is not valid UTF-8, nothing changes and the error wraps [ErrConfig].
@@ -40,21 +40,23 @@ func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
 	})
 }
 
-// SetMetaKey sets one key of this node's metadata, or deletes it if value is empty. It is
-// atomic with respect to [Cluster.SetMeta] and to other calls of SetMetaKey, and has the
-// same limits and errors as SetMeta.
+// SetMetaKey is like [Cluster.SetMetaKeys] for one key.
 //
-// If key begins with [ReservedMetaPrefix], a successful call also claims it until the node
-// closes: from then on only SetMetaKey can change it, even after it was deleted. A library
-// should use a fixed set of such keys. Until it is claimed, a key with the prefix is an
-// ordinary key.
-//
-// No metadata survives a restart: a node always starts with Config.Meta.
+// Deprecated: Use [Cluster.SetMetaKeys].
 func (c *Cluster) SetMetaKey(ctx context.Context, key, value string) error {
 	return c.SetMetaKeys(ctx, map[string]string{key: value})
 }
 
-// SetMetaKeys is like [Cluster.SetMetaKey] for several keys, which change together or not at all.
+// SetMetaKeys sets some keys of this node's metadata, and deletes those whose value is empty.
+// The keys change together or not at all. The call is atomic with respect to [Cluster.SetMeta]
+// and to other calls of SetMetaKeys, and has the same limits and errors as SetMeta.
+//
+// If a key begins with [ReservedMetaPrefix], a successful call also claims it until the node
+// closes: from then on only SetMetaKeys can change it, even after it was deleted. A library
+// should use a fixed set of such keys. Until it is claimed, a key with the prefix is an
+// ordinary key.
+//
+// No metadata survives a restart: a node always starts with Config.Meta.
 func (c *Cluster) SetMetaKeys(ctx context.Context, changes map[string]string) error {
 	changes = maps.Clone(changes) // the edit may run after ctx has ended
 	return c.editMeta(ctx, func(g *gossip, now time.Time, own map[string]string) error {

@@ -107,7 +107,7 @@ type Member struct {
 	// Zone is the member's failure domain. Replicas are spread across zones.
 	Zone string `json:"zone,omitempty"`
 	// Meta is the metadata that the member set with Config.Meta, [Cluster.SetMeta] or
-	// [Cluster.SetMetaKey].
+	// [Cluster.SetMetaKeys].
 	Meta map[string]string `json:"meta,omitempty"`
 }
 

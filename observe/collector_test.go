@@ -178,7 +178,9 @@ func TestSharedServerCountersNeverFall(t *testing.T) {
 
 func TestCollectorReportsEntitiesByKind(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
-		report := func(s membership.EntityStats) { n1.ReportEntities(func() membership.EntityStats { return s }) }
+		report := func(s membership.EntityStats) {
+			n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return s }})
+		}
 		report(membership.EntityStats{
 			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,
 		})

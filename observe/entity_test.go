@@ -174,13 +174,14 @@ func TestClosedHostReportsItsDiscardedStates(t *testing.T) {
 
 func TestEveryEntityStatisticIsExported(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
-		n1.ReportEntities(func() membership.EntityStats {
+		n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 			return membership.EntityStats{
 				Kind: "cart", Expired: 1, Conflicts: 2, Refused: 3, Commits: 4, Crashed: 5, Killed: 6, Draining: true,
 				Messages: 7, OldestMessage: 8500 * time.Millisecond, LateAlarms: 9, OldestAlarm: 10 * time.Second,
 				Calls: 11, Busy: 12 * time.Second, Waiting: 13, Slowest: 14 * time.Second, Settling: true, Parked: 15, Paused: true,
 			}
-		})
+		}})
+
 		scrape(t, observe.NewCollector(n1)).check(t, samples{
 			"entities_expired_total{kind=cart}": 1, "entity_conflicts_total{kind=cart}": 2, "entity_calls_refused_total{kind=cart}": 3,
 			"entity_commits_total{kind=cart}": 4, "entity_crashes_total{kind=cart}": 5, "server_crashes_total{server=$cart}": 5,

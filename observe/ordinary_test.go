@@ -98,12 +98,13 @@ func TestCanceledCallIsNotALostMessage(t *testing.T) {
 
 func TestStoreHealthIsExportedWithoutStaleFigures(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
-		n1.ReportEntities(func() membership.EntityStats {
+		n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 			return membership.EntityStats{
 				Kind: "cart", StoreFault: "disk full", StoreErrors: 2, BadStates: 3, Withdrawn: true,
 				StoreClockOffset: -45 * time.Second, BacklogUnknown: true,
 			}
-		})
+		}})
+
 		got := scrape(t, observe.NewCollector(n1))
 		got.check(t, samples{
 			"entity_store_failing{kind=cart}": 1, "entity_store_errors_total{kind=cart}": 2, "entity_bad_states_total{kind=cart}": 3,

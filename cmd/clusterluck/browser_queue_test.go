@@ -146,9 +146,10 @@ func TestBrowserShowsAnOutageOnce(t *testing.T) {
 	nodes := formRing(t, "ams-1", "fra-1", "lon-1")
 	for _, c := range nodes {
 		for _, kind := range []string{"customer", "mail", "order"} {
-			c.ReportEntities(func() membership.EntityStats {
+			c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 				return membership.EntityStats{Kind: kind, Store: true, StoreFault: cause, BacklogUnknown: true, Active: 40, Waiting: 120}
-			})
+			}})
+
 			c.ReportStoreFault(kind, cause)
 		}
 	}

@@ -29,6 +29,7 @@ func TestOperatorNeedsOnlyThePostgresURL(t *testing.T) {
 	db := startDatabase(t, box.Postgres(bin, "data", port), "pgx", url)
 
 	d := newDesk(t, url)
+	//lint:ignore SA1019 The command must work on a store without a queue.
 	testenv.Must(pgstore.New(t.Context(), db, pgstore.Config{Table: "plain"}))
 	d.run(cli.ExitDegraded, "--database-table public.plain check", "none is registered")
 	d.run(cli.ExitNotFound, "--database-table plain_queue check", "has no table")

@@ -176,6 +176,6 @@ func TestLastHostIsDrainedOnlyWithTheFlag(t *testing.T) {
 
 func TestStatusShowsAnUnfinishedDrain(t *testing.T) {
 	nodes := formRing(t, "a", "b")
-	nodes[1].ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true, Dormant: 9} })
+	nodes[1].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true, Dormant: 9} }})
 	script(t, nodes[0], cli.ExitOK, "status", "; draining: b", "b alive,draining 3")
 }

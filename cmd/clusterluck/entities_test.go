@@ -17,7 +17,7 @@ func cartStats() membership.EntityStats {
 
 func TestEntityCountsAreShownByKind(t *testing.T) {
 	nodes := formRing(t, "a", "b")
-	nodes[1].ReportEntities(cartStats)
+	nodes[1].RegisterEntityHost(membership.EntityHost{Stats: cartStats})
 	run := func(args ...string) string {
 		return strings.Join(strings.Fields(wantSays(t, cli.ExitOK, append(to(nodes[0]), args...))), " ")
 	}

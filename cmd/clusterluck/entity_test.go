@@ -147,9 +147,10 @@ func TestCheckAndWaitTellWhetherANodeCanRestart(t *testing.T) {
 	script(t, a, cli.ExitNotFound, "check --restart d")
 	script(t, a, cli.ExitNotFound, "wait --restart d")
 
-	nodes[2].ReportEntities(func() membership.EntityStats {
+	nodes[2].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 		return membership.EntityStats{Kind: "cart", Settling: true, Waiting: 3, Slowest: 4 * time.Second}
-	})
+	}})
+
 	const handoff, slow = "a handoff of kind cart is unfinished on c", "cart: 3 calls waiting, and the slowest took 4s"
 	script(t, a, cli.ExitOK, "check", handoff)
 	script(t, a, cli.ExitDegraded, "check --restart b", handoff)

@@ -18,7 +18,7 @@ func TestCheckReportsParkedRowsAndPauses(t *testing.T) {
 	var stats [2]atomic.Pointer[membership.EntityStats]
 	for i, n := range nodes {
 		stats[i].Store(&membership.EntityStats{Kind: "mail", Store: true, Parked: 2})
-		n.ReportEntities(func() membership.EntityStats { return *stats[i].Load() })
+		n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return *stats[i].Load() }})
 	}
 	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail: 2 parked messages or alarms, waiting for a retry or a drop: see clusterluck entity queue mail")
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"parked":{"mail":2}`)

@@ -14,7 +14,7 @@ func TestCommandsReportAFailingStore(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	var stats atomic.Pointer[membership.EntityStats]
 	stats.Store(&membership.EntityStats{Kind: "cart", Store: true, StoreFault: "disk is\nfull", BacklogUnknown: true})
-	nodes[1].ReportEntities(func() membership.EntityStats { return *stats.Load() })
+	nodes[1].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return *stats.Load() }})
 	script(t, nodes[0], cli.ExitDegraded, "check", "some hosts cannot use their store", `kind cart on b: cannot use the store: disk is full`)
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"store_faults":["kind cart on b`)
 	script(t, nodes[0], cli.ExitOK, "status", `agree; kind cart on b: cannot use the store: disk is full`)
@@ -34,7 +34,7 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 			{Kind: "order", Store: true, StoreFault: "connection refused"},
 			{Kind: "mail", Store: true, Active: 2, Slowest: time.Second, Messages: 7, OldestMessage: time.Hour},
 		} {
-			n.ReportEntities(func() membership.EntityStats { return stats })
+			n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return stats }})
 		}
 	}
 	const outage = "kinds cart and order on a, b and c: cannot use the store: connection refused"
@@ -56,9 +56,10 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 
 func TestCommandsHaveTheThresholdsOfThePage(t *testing.T) {
 	a := node(t, "a")
-	a.ReportEntities(func() membership.EntityStats {
+	a.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 		return membership.EntityStats{Kind: "mail", LateAlarms: 1, OldestAlarm: 10 * time.Second, Waiting: 100}
-	})
+	}})
+
 	for _, line := range []string{"check", "entity kinds"} {
 		script(t, a, cli.ExitOK, line, "kind mail: 1 late alarm, by up to 10 s", "kind mail on a: 100 calls waiting")
 	}

@@ -10,9 +10,10 @@ import (
 func TestCheckReportsUndeliverableMessages(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	for i, n := range nodes {
-		n.ReportEntities(func() membership.EntityStats {
+		n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 			return membership.EntityStats{Kind: "mail", Store: true, Undeliverable: 5 + i}
-		})
+		}})
+
 	}
 	script(t, nodes[0], cli.ExitOK, "status", "kinds with undeliverable messages: mail")
 	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail: the receiver's release cannot handle at least 6 messages", "clusterluck entity queue mail")

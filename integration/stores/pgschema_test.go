@@ -2,6 +2,8 @@
 
 package stores_test
 
+//lint:file-ignore SA1019 pgstore.New and Claim are deprecated, but must keep working.
+
 import (
 	"database/sql"
 	"encoding/json"

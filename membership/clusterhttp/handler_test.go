@@ -409,28 +409,30 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 	}
 	const none, hidden = `"entities":[]`, `"h-entities" hidden>`
 	check(none, hidden)
-	cancel := c.ReportEntities(func() membership.EntityStats {
+	cancel := c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 		return membership.EntityStats{
 			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,
 		}
-	})
+	}})
+
 	check(`"entities":[{"kind":"cart","active":1,"dormant":2,"moving":3,"moved_in":4,"moved_out":5,"merged":6,"discarded":7,"expired":8,"conflicts":9,"refused":10}]`,
 		"<td>cart | 1 active, 2 dormant | 0 calls, slowest 0s | 0 waiting, 0 messages, 0 late alarms | 3 moving, 4 in, 5 out | "+
 			"6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused, 0 crashed, 0 killed</td>")
 	check(`"kind":"cart"`, `class="wide" aria-labelledby="h-entities">`)
 	cancel()
 	check(none, hidden)
-	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} })
+	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} }})
 	check(`"draining":true`, "<td>cart (draining) | 0 ")
 	check(`"kinds_without_host":["cart"]`, "The entity kind cart has no host.")
-	c.ReportEntities(func() membership.EntityStats {
+	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 		return membership.EntityStats{Kind: "lot", Store: true, StoreFault: "disk full", BacklogUnknown: true}
-	})
+	}})
+
 	check(`"store_fault":"disk full"`, "This node cannot use the store of the entity kind lot.")
 	check(`"backlog_unknown":true`, "<td>lot | 0 active, the rest in the store | 0 calls, slowest 0s | 0 waiting, queue unknown")
-	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "mail", Parked: 2, Paused: true} })
+	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "mail", Parked: 2, Paused: true} }})
 	check(`"type":"parked"`, "Kind mail: 2 parked messages or alarms")
 	check(`"type":"paused"`, "0 late alarms, 2 parked, paused")
-	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "order", Undeliverable: 1} })
+	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "order", Undeliverable: 1} }})
 	check(`"type":"undeliverable"`, "release cannot handle at least ")
 }

@@ -10,7 +10,7 @@ import (
 func TestOwnersNameTheHostsOfEntities(t *testing.T) {
 	nodes := cluster(t, "a", "b", "c")
 	for _, n := range nodes[1:] { // a hosts nothing
-		if err := n.SetMetaKey(t.Context(), "$clusterluck/entity/cart", "INSTANCE"); err != nil {
+		if err := n.SetMetaKeys(t.Context(), map[string]string{"$clusterluck/entity/cart": "INSTANCE"}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -316,10 +316,11 @@ func TestPageDoesNotVouchForAMemberThatDoesNotAnswer(t *testing.T) {
 		p := newPage(t, b.Node("n1"))
 		p.want(0, allAgree)
 		stuck := make(chan struct{}) // the node stays alive, but cannot report its statistics
-		cancel := b.Node("n2").ReportEntities(func() membership.EntityStats {
+		cancel := b.Node("n2").RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
 			<-stuck
 			return membership.EntityStats{Kind: "stuck"}
-		})
+		}})
+
 		if k := p.want(5*time.Second, "n2 does not answer requests for statistics.").Kinds[0]; k.Hosts != 2 || k.Unknown != 1 {
 			t.Errorf("got the totals %+v, want 2 hosts and 1 that is unknown", k)
 		}
@@ -416,7 +417,7 @@ func TestOpenPagesAddBoundedLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, members)
 		for _, n := range c.Nodes() {
-			n.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "board"} })
+			n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "board"} }})
 		}
 		p := newPage(t, c.Node("n1"))
 		elapse(period) // the cluster settles

@@ -227,7 +227,7 @@ func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
 	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit(b.keyOf("n1"), 1, 1)
 		old := b.Add("old") // announces a host as the first release does
-		if err := errors.Join(old.Meet(t.Context(), b.Node("n1").Addr()), old.SetMetaKey(t.Context(), "$clusterluck/entity/account", "INSTANCE")); err != nil {
+		if err := errors.Join(old.Meet(t.Context(), b.Node("n1").Addr()), old.SetMetaKeys(t.Context(), map[string]string{"$clusterluck/entity/account": "INSTANCE"})); err != nil {
 			t.Fatal(err)
 		}
 		elapse(5 * time.Second)

@@ -97,7 +97,7 @@ func (r *replica) startMember(ctx context.Context, c membership.Config) (node *m
 		return nil, err
 	}
 	node.ReportReplicas(nil) // takes effect before the next call returns, so the hosts know that they are replicas
-	if err := node.SetMetaKey(ctx, keyMeta, base64.RawStdEncoding.EncodeToString(r.public)); err != nil {
+	if err := node.SetMetaKeys(ctx, map[string]string{keyMeta: base64.RawStdEncoding.EncodeToString(r.public)}); err != nil {
 		return nil, errors.Join(err, node.Close())
 	}
 	return node, nil

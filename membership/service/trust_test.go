@@ -219,7 +219,7 @@ func TestMetadataAdmitsNoKeyWhileTheDatabaseWorks(t *testing.T) {
 		keys := unregisteredKeys()
 		text := base64.RawStdEncoding.EncodeToString(keys.Private.Public().(ed25519.PublicKey))
 		member := f.start(2)[1]
-		f.must(member.Node().SetMetaKey(f.Context(), membership.ReservedMetaPrefix+"key", text))
+		f.must(member.Node().SetMetaKeys(f.Context(), map[string]string{membership.ReservedMetaPrefix + "key": text}))
 		want := func(when string, want error) {
 			f.pass(10 * time.Second)
 			if err := f.askFirst(transport.Config{Keys: keys}); !errors.Is(err, want) {

@@ -161,6 +161,7 @@ func (s *setup) entities(methods bool, doc document) (*counter, *cluster, error)
 		case methods:
 			k.Store, err = pgstore.NewTx(c.ctx, db, pgstore.Config{Table: s.methodsTable(doc)})
 		default:
+			//lint:ignore SA1019 This contender measures the store without a queue.
 			k.Store, err = pgstore.New(c.ctx, db, pgstore.Config{Table: s.table("updates")})
 		}
 		if err == nil {

@@ -12,6 +12,8 @@ import (
 )
 
 // Claim implements [entity.TxStore].
+//
+// Deprecated: Use [Store.Upcoming] and [Store.Reschedule], which tell a waiting row from a failed one.
 func (s *Store) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
 	return storage.Claim(ctx, s, kind, limit)
 }

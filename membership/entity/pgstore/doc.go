@@ -1,6 +1,5 @@
 // Package pgstore keeps the states of entities in PostgreSQL. [NewTx] returns a store
-// for every kind, and needs PostgreSQL 12 or later. [New] returns one for kinds without
-// methods, and needs only a table.
+// for every kind, and needs PostgreSQL 12 or later.
 //
 // It uses database/sql and imports no driver. It is tested with github.com/lib/pq and
 // github.com/jackc/pgx/v5/stdlib:

@@ -22,7 +22,7 @@ const enqueueRows = 5000
 // NewEnqueuer returns the part of a [TxStore] that enqueues, for a process that hosts no kind. It creates
 // nothing, and its role needs only INSERT on the queue, and SELECT on the table of states.
 //
-// The error wraps [entity.ErrStore] as that of [New] does, and also while the tables do not exist.
+// The error wraps [entity.ErrStore] as that of [NewTx] does, and also while the tables do not exist.
 func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, error) {
 	pool, locks, err := connect(ctx, db, c, maxTxName)
 	if err != nil {

@@ -61,16 +61,9 @@ type Store struct {
 	indexed *atomic.Bool // the table had the index on kinds when a scan last began
 }
 
-// New checks the server's settings and the role's privileges, creates the table
-// unless it exists, and returns a store that uses it. It never alters an existing
-// table. Several processes may call New at the same time. The caller closes db, after
-// the hosts that use the store have stopped.
+// New is like [NewTx], but creates only the table of states, and never alters an existing one.
 //
-// The error wraps [entity.ErrStore] if the server cannot be reached, refuses the
-// connection or takes no writes, or if a lock or a statement times out, as during a
-// REINDEX. A later call may then succeed.
-//
-// Kinds with methods need [NewTx] instead.
+// Deprecated: Use [NewTx], which opens the same table. A kind with Handlers rejects the result of New.
 func New(ctx context.Context, db *sql.DB, c Config) (_ *Store, err error) {
 	s, t, err := open(ctx, db, c, maxName, (*statements).swap)
 	if err != nil {

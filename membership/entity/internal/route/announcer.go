@@ -69,7 +69,7 @@ func (a *Announcer) changeLocked(ctx context.Context, kind, instance string) err
 	}
 	var err error
 	if !a.packed {
-		err = a.cluster.SetMetaKey(ctx, hostmeta.KeyPrefix+kind, instance)
+		err = a.cluster.SetMetaKeys(ctx, map[string]string{hostmeta.KeyPrefix + kind: instance})
 	}
 	if a.packed || errors.Is(err, membership.ErrConfig) { // the metadata is full
 		err = a.packLocked(ctx, next)
