@@ -31,7 +31,13 @@ type pace struct {
 	pause    time.Duration // after the next read that finds nothing; 0 once the queue is idle
 }
 
-func (p *pace) next() time.Time { return policy.Earliest(p.poll, p.upcoming) }
+// next returns the time of the next read. It is never zero, which policy.Earliest would take for no read.
+func (p *pace) next() time.Time {
+	if p.poll.IsZero() {
+		return time.Now()
+	}
+	return policy.Earliest(p.poll, p.upcoming)
+}
 
 func (p *pace) due() bool { return !p.next().After(time.Now()) }
 
