@@ -147,7 +147,7 @@ var packageRules = []packageRule{
 	entityPart("outbox", "outbox/scheduler", "outbox/queue", "outbox/dispatch", "outbox/policy", "route", "store", "flow", "protocol"),
 	entityPart("outbox/scheduler", "outbox/queue", "outbox/dispatch", "outbox/policy", "route", "store", "flow", "protocol"),
 	entityPart("outbox/queue", "outbox/policy", "store", "protocol"),
-	entityPart("outbox/dispatch", "outbox/policy", "route", "store", "flow", "protocol"),
+	entityPart("outbox/dispatch", "outbox/policy", "gate", "route", "store", "flow", "protocol"),
 	withoutClock(entityPart("outbox/policy", "store", "protocol")),
 	entityPart("gate", "protocol"),
 	entityPart("commit", "dedup", "store", "flow", "protocol"),

@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
@@ -43,15 +42,15 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		Discarded: func(count int, cause string) { h.cluster.ReportDiscarded(h.kind, count, cause) },
 	}, router.Placement())
 
-	deliveries := h.deliveryConfig(n, o, alarms)
-	parts := h.mode.parts(h.table, program, deliveries)
-	h.outbox = parts.outbox
-	h.scheduler = parts.scheduler
-	turns := gate.Config{Self: self, MaxRate: o.limits.MaxRate, Busy: deliveries.Busy}
+	turns := gate.Config{Self: self, MaxRate: o.limits.MaxRate, Busy: h.busy}
 	if o.limits.Enforced {
 		turns.MaxRunning = o.limits.MaxDeliveries
 	}
 	h.gate = gate.New(turns)
+	deliveries := h.deliveryConfig(n, o, alarms)
+	parts := h.mode.parts(h.table, program, deliveries)
+	h.outbox = parts.outbox
+	h.scheduler = parts.scheduler
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
 		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Records: h.scheduler, Profile: h.profile,
@@ -97,7 +96,9 @@ func (h *Host) deliveryConfig(n *node, o options, alarms *dispatch.Schedule) dis
 		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
 		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
-		Interval: func() time.Duration { return h.gate.Interval() },
-		Busy:     func(key string) bool { return h.pool.Busy(key) },
+		Gate: h.gate, Busy: h.busy,
 	}
 }
+
+// busy serves the parts that are created before the pool.
+func (h *Host) busy(key string) bool { return h.pool.Busy(key) }

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -127,6 +128,26 @@ func (g *Gate) Forfeit(ticket uint64) {
 	}
 	g.endLocked(t, false)
 }
+
+// AwaitTurn waits for a turn on behalf of a sender on this host, and returns its ticket. It returns 0 if ctx
+// ends first, or the key is invalid.
+func (g *Gate) AwaitTurn(ctx context.Context, key string, urgent bool) (ticket uint64) {
+	ticket = rand.Uint64() | 1
+	granted, err := g.Request(key, ticket, urgent)
+	if err != nil { // the delivery reports it
+		return 0
+	}
+	select {
+	case <-granted:
+		return ticket
+	case <-ctx.Done():
+		g.Forfeit(ticket)
+		return 0
+	}
+}
+
+// ForfeitTurn gives up a turn that [Gate.AwaitTurn] has returned.
+func (g *Gate) ForfeitTurn(_ string, ticket uint64) { g.Forfeit(ticket) }
 
 // HandleTurn is the handler of protocol.TurnEvent.
 func (g *Gate) HandleTurn(ctx context.Context, from genserver.From, r protocol.TurnRequest) (struct{}, error) {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/gate"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -29,8 +30,8 @@ type Config struct {
 	// Paused reports whether an operator has paused those deliveries.
 	Paused func() bool
 
-	// Interval returns the time between two starts at the host's part of MaxRate.
-	Interval func() time.Duration
+	// Gate is that of the host.
+	Gate *gate.Gate
 
 	// Busy reports whether the entity of a key is running a handler on this host.
 	Busy func(key string) bool

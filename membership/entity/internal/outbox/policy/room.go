@@ -10,7 +10,7 @@ const (
 	minHorizon = 100 * time.Millisecond
 
 	// maxReserve limits the keys that it leases rows for in advance.
-	maxReserve = 256
+	maxReserve = 1024
 
 	// maxStalled is the least number of keys that may hold rows without needing a slot.
 	maxStalled = 64
@@ -43,8 +43,9 @@ func EstimateRun(old, took time.Duration) time.Duration {
 	return max((cmp.Or(old, took)+took)/2, time.Microsecond)
 }
 
-// Horizon returns the work that a host leases in advance. Half of it outlasts a read and a lease.
-func (r Room) Horizon() time.Duration { return max(minHorizon, 4*r.Latency) }
+// Horizon returns the work that a host leases in advance. Half of it outlasts the four statements that
+// can precede a run: the reads of scheduled and of ready rows, the lease, and the load of the state.
+func (r Room) Horizon() time.Duration { return max(minHorizon, 8*r.Latency) }
 
 // FreeKeys returns the number of further keys for which the host may lease rows. It may be negative.
 func (r Room) FreeKeys(l Load) int {

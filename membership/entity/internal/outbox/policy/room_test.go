@@ -27,7 +27,7 @@ func TestRoom(t *testing.T) {
 		{"and refill each slot", eight, policy.Load{Running: 7, Run: time.Minute}, 1, true, 1},
 		{"short jobs have one", eight, policy.Load{Running: 8, Run: 50 * ms}, 16, true, 3},
 		{"which is refilled by halves", eight, policy.Load{Running: 8, Waiting: 9, Run: 50 * ms}, 7, false, 1},
-		{"and grows with the latency", distant, policy.Load{Running: 8, Run: 50 * ms}, 64, true, 9},
+		{"and grows with the latency", distant, policy.Load{Running: 8, Run: 50 * ms}, 128, true, 17},
 		{"commits need no slot", eight, policy.Load{Keys: 8}, 8, true, 1},
 		{"unless they pile up", eight, policy.Load{Keys: 80}, 0, false, 1},
 		{"slow handlers do not lower a rate", paced, policy.Load{Keys: 1000, Running: 1000, Run: time.Minute}, 21, true, 1},

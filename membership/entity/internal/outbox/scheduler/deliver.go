@@ -47,20 +47,28 @@ func (s *Scheduler) endRunLocked(r *record) {
 	}
 }
 
+// A turnSource is the gate of a key's owner, or the router that reaches it.
+type turnSource interface {
+	AwaitTurn(ctx context.Context, key string, urgent bool) (ticket uint64)
+	ForfeitTurn(key string, ticket uint64)
+}
+
 // deliver makes one attempt to run a record, which has had the given failures.
 func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
 	inv := protocol.Invocation{Retries: failures}
 	calling := running // another host does not report the start of the handler
+	var turns turnSource = s.router
 	if r.local {
+		turns = s.config.Gate
 		inv.Record, calling = r.serial, sent
 	}
 	// Without a rate, the first call has no ticket. If it is refused, it has loaded the state outside a turn.
 	for needsTurn := s.config.Limits.MaxRate > 0; ; needsTurn = true {
 		if needsTurn && s.advance(r, awaitingTurn) {
-			inv.Ticket = s.router.AwaitTurn(ctx, r.Key, false)
+			inv.Ticket = turns.AwaitTurn(ctx, r.Key, false)
 		}
 		if !s.advance(r, calling) {
-			s.router.ForfeitTurn(r.Key, inv.Ticket)
+			turns.ForfeitTurn(r.Key, inv.Ticket)
 			return
 		}
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(r.Key) {
@@ -69,7 +77,7 @@ func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
 		began := time.Now()
 		early, err := s.invoke(ctx, r, inv)
 		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) { // no entity may have seen the ticket
-			s.router.ForfeitTurn(r.Key, inv.Ticket)
+			turns.ForfeitTurn(r.Key, inv.Ticket)
 		}
 		if !errors.Is(err, protocol.ErrNoTurn) {
 			s.finish(r, time.Since(began), early, err)

@@ -182,7 +182,7 @@ func (s *Scheduler) room() policy.Room {
 	c := &s.config
 	room := policy.Room{Limits: c.Limits, Capacity: c.Capacity(), Latency: time.Duration(s.latency.Load())}
 	if c.Limits.MaxRate > 0 {
-		room.Interval = c.Interval()
+		room.Interval = c.Gate.Interval()
 	}
 	return room
 }
