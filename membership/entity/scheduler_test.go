@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -231,6 +232,25 @@ func TestOwnerIsWoken(t *testing.T) {
 	})
 }
 
+func TestDistantStoreKeepsTheSlotsBusy(t *testing.T) {
+	const limit, rounds = 96, 20
+	withBank(t, 1, true, entity.Kind[account]{MaxDeliveries: limit}, func(t *testing.T, b *bank) {
+		s := b.store.link()
+		b.restart("n1", s)
+		s.latency.Store(int64(60 * time.Millisecond))
+		var j journal
+		b.onDeposit.Store(j.hook(80*time.Millisecond, nil))
+		b.enqueueEach(1, b.keysOwnedBy("n1", "k", limit*(rounds+10))...)
+		defer elapse(time.Minute)
+		elapse(time.Second) // the host learns both durations
+		before := len(j.all())
+		elapse(rounds * 80 * time.Millisecond)
+		if got := len(j.all()) - before; got < limit*rounds*95/100 {
+			t.Errorf("%d jobs ran, of a possible %d", got, limit*rounds)
+		}
+	})
+}
+
 func TestThrottledJobsShareTheirLeases(t *testing.T) {
 	const jobs = 400
 	withPaths(t, 1, entity.Kind[account]{MaxDeliveries: 8}, func(t *testing.T, b *bank, s *faultyStore) {
@@ -419,6 +439,29 @@ func TestIdleKeyStartsBesideManyBacklogs(t *testing.T) {
 			b.enqueueEach(1, busy...)
 			b.enqueueEach(1, "idle"+strconv.Itoa(i/2))
 			j.await(t, i+1, time.Second)
+		}
+	})
+}
+
+// After a restart no row is recent, and the host knows none of the backlogs.
+func TestOldRowsOfIdleKeysStartBesideManyBacklogs(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		var j journal
+		b.onDeposit.Store(j.hook(time.Minute, nil))
+		busy, idle := b.keysOwnedBy("n1", "busy", testenv.Size(100, 200, 1000)), b.keysOwnedBy("n1", "idle", 10)
+		b.hosts["n1"].Close()
+		b.enqueueEach(20, busy...)
+		b.enqueueEach(1, idle...)
+		elapse(time.Minute)
+		s := b.store.link()
+		s.latency.Store(int64(20 * time.Millisecond))
+		b.restart("n1", s)
+		defer elapse(2 * time.Minute) // the running handlers end
+		defer b.Kill("n1")
+		j.await(t, len(busy)+len(idle), time.Minute)
+		runs := j.all()
+		if took := runs[len(runs)-1].at.Sub(runs[0].at); took > time.Second {
+			t.Errorf("the last key started %v after the first, want at most 1s", took)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -65,19 +66,37 @@ func (t shardedQueue) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]
 }
 
 func (t shardedQueue) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
-	args := []any{[]byte(q.Kind), q.From.UnixMicro()}
-	var arcs []string
-	for _, arc := range q.Arcs {
-		arcs = append(arcs, `pos BETWEEN ? AND ?`)
-		args = append(args, arc.First, arc.Last)
-	}
-	args = append(args, max(q.Limit, 0))
+	q.Arcs = slices.Clone(q.Arcs) // a statement may outlive the call
 	pages, err := askLive(ctx, t.shards, paging(func(c conn, _ int64) ([]store.Row, error) {
-		from := c.fromQueue("by_pos", `kind = ? AND due >= ? AND (`+strings.Join(arcs, ` OR `)+`)`)
-		return query(c, storage.ScanRow, `SELECT `+headerColumns+from+` ORDER BY pos, due LIMIT ?`, args...)
+		statement, args := c.readyStatement(q)
+		return query(c, storage.ScanRow, statement, args...)
 	}))
-	rows, now := merge(pages, storage.ReadyOrder, q.Limit)
-	return rows, now, wrap("list ready rows", err)
+	rows, now := merge(pages, storage.ReadyOrder, math.MaxInt)
+	return q.Select(rows), now, wrap("list ready rows", err)
+}
+
+// readyStatement returns one SELECT for all arcs, or a union if each has its own limit.
+func (c conn) readyStatement(q store.ReadyQuery) (statement string, args []any) {
+	selectArcs := func(arcs ...store.Arc) string {
+		args = append(args, []byte(q.Kind), q.From.UnixMicro())
+		var conditions []string
+		for _, arc := range arcs {
+			conditions = append(conditions, `pos BETWEEN ? AND ?`)
+			args = append(args, arc.First, arc.Last)
+		}
+		args = append(args, q.ArcLimit())
+		from := c.fromQueue("by_pos", `kind = ? AND due >= ? AND (`+strings.Join(conditions, ` OR `)+`)`)
+		return `SELECT ` + headerColumns + from + ` ORDER BY pos, due LIMIT ?`
+	}
+	if q.PerArc == 0 {
+		statement = selectArcs(q.Arcs...)
+		return statement, args
+	}
+	var parts []string
+	for _, arc := range q.Arcs {
+		parts = append(parts, `(`+selectArcs(arc)+`)`)
+	}
+	return strings.Join(parts, ` UNION ALL `), args
 }
 
 // A rowPage is one shard's part of a result.

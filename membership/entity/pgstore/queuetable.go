@@ -67,7 +67,7 @@ func newTableStatements(fill func(string) string) tableStatements {
 		// The subqueries hide the number of arcs, whose estimated cost could start the JIT compiler.
 		ready: headers(`SELECT found.*
 			FROM unnest((SELECT $4::text::bigint[]), (SELECT $5::text::bigint[])) WITH ORDINALITY AS arc (low, high, n), LATERAL (
-				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + limit + `
+				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + ` LIMIT (SELECT $6::bigint)
 			) AS found ORDER BY n` + limit),
 
 		// This locks and commits as reschedule does. A character that the database's encoding lacks must not
@@ -118,7 +118,7 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 		highs = append(highs, strconv.FormatInt(arc.Last, 10))
 	}
 	array := func(elements []string) string { return "{" + strings.Join(elements, ",") + "}" }
-	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), array(lows), array(highs))
+	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), array(lows), array(highs), q.ArcLimit())
 	slices.SortStableFunc(rows, storage.ReadyOrder)
 	return rows, now, wrap("list ready rows", err)
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
@@ -26,7 +27,7 @@ func (s *Store) bind(ctx context.Context) (err error) {
 type queueTable struct{ *Store }
 
 // tableStatements holds the SQL of a [queueTable].
-type tableStatements struct{ oldestScheduled, newestScheduled, ready, change, list, measure, earliest, find string }
+type tableStatements struct{ oldestScheduled, newestScheduled, ready, readyPerArc, change, list, measure, earliest, find string }
 
 func newTableStatements(fill func(string) string) tableStatements {
 	const (
@@ -47,6 +48,10 @@ func newTableStatements(fill func(string) string) tableStatements {
 		// CROSS JOIN and INDEXED BY fix the order of the rows. With ORDER BY, SQLite would sort all of them.
 		ready: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {pos}
 			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4`),
+
+		readyPerArc: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} AS q WHERE q.rowid IN (
+			SELECT rowid FROM {queue} INDEXED BY {pos}
+			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4)`),
 
 		change: fill(`UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
 				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
@@ -80,10 +85,15 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 }
 
 func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
+	statement := t.sql.ready
+	if q.PerArc > 0 {
+		statement = t.sql.readyPerArc
+	}
 	arcs, _ := json.Marshal(q.Arcs) // integers cannot fail
-	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), max(q.Limit, 0)}
-	rows, err := query(ctx, t.Store, t.sql.ready, args, false, storage.ScanRow)
-	return rows, time.UnixMicro(now()), wrap("list ready rows", err)
+	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), q.ArcLimit()}
+	rows, err := query(ctx, t.Store, statement, args, false, storage.ScanRow)
+	slices.SortStableFunc(rows, storage.ReadyOrder)
+	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
 }
 
 func (t queueTable) Change(ctx context.Context, changes []store.Change) (changed []store.Row, err error) {

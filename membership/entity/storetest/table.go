@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -34,10 +35,14 @@ func (t memoryTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row
 		i := sort.Search(len(q.Arcs), func(i int) bool { return q.Arcs[i].Last >= pos })
 		return i < len(q.Arcs) && q.Arcs[i].First <= pos
 	}
-	rows, err := t.first(ctx, q.Limit, storage.ReadyOrder, header, func(r *store.Row) bool {
+	limit := q.Limit
+	if q.PerArc > 0 {
+		limit = math.MaxInt
+	}
+	rows, err := t.first(ctx, limit, storage.ReadyOrder, header, func(r *store.Row) bool {
 		return r.Kind == q.Kind && !r.Due.Before(q.From) && inArcs(r.Pos)
 	})
-	return rows, now(), err
+	return q.Select(rows), now(), err
 }
 
 func (t memoryTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {

@@ -124,6 +124,9 @@ func checkReady(s tableScript) {
 	s.ready(store.ReadyQuery{Arcs: all, From: past.Add(-2 * time.Second), Limit: 9}, "1", "0", "2", "last")
 	s.ready(store.ReadyQuery{Arcs: even, Limit: 9}, "1", "0", "5", "4", "9", "8")
 	s.ready(store.ReadyQuery{Arcs: even[1:], Limit: 3}, "5", "4", "9")
+	s.ready(store.ReadyQuery{Arcs: even, PerArc: 1, Limit: 9}, "1", "5", "9")
+	s.ready(store.ReadyQuery{Arcs: all, PerArc: 3, Limit: 9}, "1", "0", "3")
+	s.ready(store.ReadyQuery{Arcs: []store.Arc{{Last: 2}, {First: 3, Last: 9}}, PerArc: 3, Limit: 5}, "1", "0", "3", "7", "6")
 }
 
 // checkChange takes a message through its states.

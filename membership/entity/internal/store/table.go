@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -53,10 +54,35 @@ type ReadyQuery struct {
 	Arcs  []Arc     // 1 to MaxArcs, disjoint and ascending
 	From  time.Time // the earliest Due, or the zero time; it spares the store the rows that are deleted
 	Limit int       // of all arcs together
+
+	// PerArc, unless it is 0, limits the rows of each arc. The store does not read the rest of a backlog.
+	PerArc int
+}
+
+// ArcLimit returns the greatest number of rows that one arc contributes.
+func (q ReadyQuery) ArcLimit() int { return max(cmp.Or(q.PerArc, q.Limit), 0) }
+
+// Select applies the arcs and both limits to rows that are in the order of the result.
+func (q ReadyQuery) Select(rows []Row) (selected []Row) {
+	for _, arc := range q.Arcs {
+		for len(rows) > 0 && rows[0].Pos < arc.First {
+			rows = rows[1:]
+		}
+		selected = append(selected, rows[:min(arc.Leading(rows), q.ArcLimit())]...)
+	}
+	return selected[:min(len(selected), max(q.Limit, 0))]
 }
 
 // An Arc is the positions from First to Last, inclusive. It does not wrap around.
 type Arc struct{ First, Last int64 }
+
+// Leading counts the rows before the first one that lies beyond the arc.
+func (a Arc) Leading(rows []Row) (n int) {
+	for n < len(rows) && rows[n].Pos <= a.Last {
+		n++
+	}
+	return n
+}
 
 // A Change is a conditional change of one row. It always sets the row's StatusDue to its new Due.
 type Change struct {

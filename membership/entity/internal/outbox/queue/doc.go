@@ -1,6 +1,6 @@
 // Package queue finds and changes the rows of one kind for its scheduler, whatever the store can do.
 //
-// A store of this module on schema 2 is read by position, in native.go and arrivals.go. All others go through
+// A store of this module on schema 2 is read by position, in native.go and survey.go. All others go through
 // the compatibility adapter, which has the same interface:
 //
 //   - sweep.go reads an entity.LeaseStore in the order of Due, past the rows of other hosts. adapter.go

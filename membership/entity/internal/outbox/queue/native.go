@@ -31,9 +31,9 @@ type round struct {
 	promoteNext      bool // if both reads are due
 	contended        bool
 
-	cursor   int64
-	lap      lap
-	arrivals arrivals
+	cursor int64
+	lap    lap
+	survey survey
 
 	burst  bool // the last page of scheduled rows was full
 	newest bool // the next one starts at the other end
@@ -57,9 +57,9 @@ type lap struct {
 }
 
 // newRound starts at a random position, or frequent changes of the ring would favor the first keys.
-func newRound(kind string, t store.Table, l store.Leases, arcs []store.Arc) *round {
+func newRound(kind string, t store.Table, arcs []store.Arc) *round {
 	return &round{
-		kind: kind, table: t, arcs: arcs, arrivals: arrivals{kind: kind, leases: l},
+		kind: kind, table: t, arcs: arcs,
 		cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true},
 	}
 }
@@ -74,9 +74,10 @@ func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, er
 	case r.scheduled.due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
 		err = r.promote(ctx, d)
-	case mayRead && r.arrivals.due():
+	case mayRead && r.survey.due():
 		r.contended = false // the stored rows wait for the cursor, not for room
-		err = r.arrivals.read(ctx, d)
+		r.promoteNext = true
+		err = r.readSurvey(ctx, d)
 	case mayRead:
 		r.promoteNext = true
 		err = r.read(ctx, d)
@@ -93,7 +94,7 @@ func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, er
 // noteFull records that the host is at a limit, where new rows wait for their turns.
 func (r *round) noteFull() {
 	r.contended = true
-	r.arrivals.restart()
+	r.survey.pause()
 }
 
 func (r *round) apply(h Hints, polled bool) {
@@ -145,7 +146,6 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
-	r.arrivals.notePage(now)
 	offered, stale := r.offer(decode(rows), now, d)
 	switch {
 	case offered < len(rows):
@@ -153,6 +153,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.paged = true
 		r.cursor = rows[offered].Pos
 	case len(rows) == d.Limit:
+		r.survey.notePage(rows)
 		r.lap.paged = true
 		r.cursor = rows[len(rows)-1].Pos + 1
 	case len(arcs) < len(rest):
@@ -179,8 +180,6 @@ func (r *round) offer(rows []store.Row, now time.Time, d Demand) (offered int, s
 		switch d.Offer(row) {
 		case Taken:
 			r.lap.taken = true
-		case KeyFull:
-			r.arrivals.noteBacklog(row.Pos)
 		case HostFull:
 			return i, stale
 		}
@@ -202,7 +201,7 @@ func (r *round) endLap() {
 	r.contended = false
 	r.cursor = 0
 	r.lap = lap{}
-	r.arrivals.endLap()
+	r.survey = survey{}
 }
 
 // promote reads a page of scheduled rows, and offers or promotes those that are due. During a burst it

@@ -158,7 +158,7 @@ func (q *Queue) chooseFinder(d Demand) {
 	s.byArcs = byArcs
 	switch {
 	case byArcs:
-		s.finder = newRound(q.config.Kind, q.table, q.leases, d.Share.arcs())
+		s.finder = newRound(q.config.Kind, q.table, d.Share.arcs())
 	case q.claims != nil:
 		s.finder = q.claims
 	default:

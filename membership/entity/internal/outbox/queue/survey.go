@@ -1,0 +1,104 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// A survey begins after this many pages of one lap have ended in backlogs, and this much time, without
+	// a full host.
+	surveyPages    = 4
+	surveyInterval = 200 * time.Millisecond
+
+	// surveyDepth is the number of rows that it reads of each arc. The second shows a backlog.
+	surveyDepth = 2
+)
+
+// A survey offers the first rows of every key during a long lap. Each deep backlog costs the cursor a page,
+// so many of them can keep it from a key for seconds, although the host has room.
+//
+// It divides the host's share into as many arcs as fit into a statement, and passes a key of each with every
+// read. Positions are hashes, so the arcs have similar numbers of keys: 1,000 backlogs take about eight reads.
+type survey struct {
+	pages int       // that have ended in backlogs since the last pause
+	since time.Time // of the first of those
+	from  time.Time // the floor
+	rest  []store.Arc
+}
+
+// notePage counts a full page of the cursor if it has ended in a backlog.
+func (s *survey) notePage(rows []store.Row) {
+	if n := len(rows); n < 2 || rows[n-1].Pos != rows[n-2].Pos {
+		return
+	}
+	if s.pages == 0 {
+		s.since = time.Now()
+	}
+	s.pages++
+}
+
+// pause returns to the cursor. An unfinished survey keeps its place, or it would favor the first keys.
+func (s *survey) pause() { s.pages = 0 }
+
+func (s *survey) due() bool {
+	return s.pages >= surveyPages && time.Since(s.since) >= surveyInterval
+}
+
+// readSurvey offers the rows of the survey's next read.
+func (r *round) readSurvey(ctx context.Context, d Demand) error {
+	s := &r.survey
+	if len(s.rest) == 0 {
+		s.rest = r.arcs
+		s.from = r.ready.from()
+	}
+	s.rest = divideArcs(remainingArcs(s.rest, 0, fullPositions(d.Backlogged)), store.MaxArcs)
+	if len(s.rest) == 0 {
+		s.pause()
+		return nil
+	}
+	arcs := s.rest[:min(len(s.rest), store.MaxArcs)]
+	q := store.ReadyQuery{Kind: r.kind, Arcs: arcs, From: s.from, PerArc: surveyDepth, Limit: surveyDepth * len(arcs)}
+	began := time.Now()
+	rows, now, err := r.table.Ready(ctx, q)
+	if err != nil {
+		return err
+	}
+	r.ready.observe(s.from, time.Since(began))
+	offered, _ := r.offer(decode(rows), now, d) // the cursor removes the stale positions
+	if offered < len(rows) {
+		r.noteFull()
+		s.rest = remainingArcs(s.rest, rows[offered].Pos, nil)
+		return nil
+	}
+	s.rest = append(unreadArcs(arcs, rows, surveyDepth), s.rest[len(arcs):]...)
+	if len(s.rest) == 0 {
+		s.pause()
+	}
+	return nil
+}
+
+// divideArcs cuts each arc into the same number of parts, as far as their total stays within a limit.
+func divideArcs(arcs []store.Arc, limit int) (parts []store.Arc) {
+	for _, arc := range arcs {
+		width := (arc.Last-arc.First)/int64(max(limit/len(arcs), 1)) + 1
+		for first := arc.First; first <= arc.Last; first += width {
+			parts = append(parts, store.Arc{First: first, Last: min(first+width-1, arc.Last)})
+		}
+	}
+	return parts
+}
+
+// unreadArcs returns the positions that may hold further keys, after a read of up to perArc rows of each arc.
+func unreadArcs(arcs []store.Arc, rows []store.Row, perArc int) (rest []store.Arc) {
+	for _, arc := range arcs {
+		n := arc.Leading(rows)
+		if n >= perArc && rows[n-1].Pos < arc.Last {
+			rest = append(rest, store.Arc{First: rows[n-1].Pos + 1, Last: arc.Last})
+		}
+		rows = rows[n:]
+	}
+	return rest
+}
