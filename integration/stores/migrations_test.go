@@ -177,5 +177,5 @@ func TestSQLiteMigrations(t *testing.T) {
 		},
 		migrate: func(db *sql.DB) error { return errorOf(sqlitestore.New(t.Context(), db, sqlitestore.Config{})) },
 		catalog: `SELECT sql FROM sqlite_schema WHERE name LIKE 'clusterluck%' ORDER BY name`,
-	}, "empty", "released")
+	}, "empty", "released", "current")
 }

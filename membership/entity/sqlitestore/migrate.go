@@ -4,6 +4,7 @@ import (
 	"context"
 	"embed"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
@@ -13,7 +14,7 @@ import (
 var migrationFiles embed.FS
 
 // Migrations returns the numbered SQL files that define the tables, given the store's Config.Table.
-// [New] applies them by itself. To have goose or golang-migrate do that instead, run the tool before New.
+// [New] applies them by itself. A tool such as goose or golang-migrate may run them before or after that.
 // Earlier releases can still use a migrated file.
 func Migrations(table string) (fs.FS, error) {
 	name, err := checkTable(table)
@@ -55,12 +56,13 @@ func (s *Store) migrate(ctx context.Context, table string) error {
 			return err
 		}
 		for _, file := range []string{storage.TablesFile, storage.StatusFile, storage.IndexFile, storage.RequestsFile} {
-			if file == storage.StatusFile && hasStatus { // the other files are idempotent
-				continue
-			}
 			// Some drivers prepare only the first statement of a script.
 			statements := strings.Split(storage.Migration(migrationFiles, file, table), ";")
-			if err := tx.execAll(statements[:len(statements)-1]); err != nil {
+			statements = statements[:len(statements)-1]
+			if file == storage.StatusFile { // unlike a script, New knows the columns, and need not rebuild the queue
+				statements = slices.DeleteFunc(statements, func(s string) bool { return hasStatus || !strings.Contains(s, "ADD COLUMN") })
+			}
+			if err := tx.execAll(statements); err != nil {
 				return err
 			}
 		}
