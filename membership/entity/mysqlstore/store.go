@@ -43,6 +43,7 @@ type Store struct {
 	engine *engine
 	shards *shardMap
 	schema *storage.SchemaWatch
+	hosts  *storage.HostWatch
 
 	identified atomic.Bool // the record of the store's ID is known to exist
 }
@@ -103,7 +104,9 @@ func connect(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
-	return &Store{engine: e, shards: newShardMap(e, ranges)}, nil
+	s := &Store{engine: e, shards: newShardMap(e, ranges)}
+	s.hosts = storage.WatchHosts(s, nil)
+	return s, nil
 }
 
 func checkTable(name string) error {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -37,6 +38,7 @@ func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, 
 	if err != nil {
 		return nil, startError(fmt.Errorf("check table %s: %w", name, err))
 	}
+	s.hosts = storage.WatchHosts(s, c.Logger)
 	return storage.OnlyEnqueuer(s), nil
 }
 
@@ -47,6 +49,7 @@ func openEnqueuer(ctx context.Context, pool *storage.DB, locks *lockWatch, name 
 	}
 	locks.table.Store(&t)
 	s := &TxStore{Store: Store{pool: pool, sql: newStatements(t)}, table: t}
+	s.versions = pool.NewReader(&finder{s.sql.version, new(atomic.Bool)})
 	s.schema, err = storage.WatchSchema(ctx, s.detect)
 	if err != nil {
 		return nil, err
@@ -83,7 +86,7 @@ func (s *TxStore) EnqueueMany(ctx context.Context, messages []entity.Message) er
 }
 
 func (s *TxStore) enqueuer() storage.Enqueuer {
-	return storage.Enqueuer{Package: "pgstore", Schema: s.schema, Hosts: s.native, Write: s.writeMessages}
+	return storage.Enqueuer{Package: "pgstore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
 }
 
 func (s *TxStore) in(tx entity.Execer) storage.Enqueuer {

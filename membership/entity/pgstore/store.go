@@ -43,8 +43,8 @@ type Config struct {
 	// [entity.CopyStore]. The default is false.
 	AllowReadOnly bool
 
-	// Logger receives the constructor's warning about a missing index. The default is
-	// [slog.Default].
+	// Logger receives the warnings about a missing index, and about messages that no host
+	// reads. The default is [slog.Default].
 	Logger *slog.Logger
 }
 

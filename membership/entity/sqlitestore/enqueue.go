@@ -38,7 +38,7 @@ func (s *Store) EnqueueMany(ctx context.Context, messages []entity.Message) erro
 }
 
 func (s *Store) enqueuer() storage.Enqueuer {
-	return storage.Enqueuer{Package: "sqlitestore", Schema: s.schema, Hosts: s.native, Write: s.writeMessages}
+	return storage.Enqueuer{Package: "sqlitestore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
 }
 
 func (s *Store) in(tx entity.Execer) storage.Enqueuer {

@@ -48,6 +48,9 @@ type Enqueuer struct {
 	// Hosts is told of the messages that have no delay. It is nil for a store that can have no hosts.
 	Hosts *store.Native
 
+	// Watch, unless it is nil, is told of them all.
+	Watch *HostWatch
+
 	// Write adds valid messages, of which there is at least one.
 	Write func(context.Context, []entity.Message) error
 
@@ -78,8 +81,12 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 	if err != nil && e.Schema != nil {
 		e.Schema.Expire()
 	}
-	if err != nil || e.Hosts == nil {
+	if err != nil {
 		return err
+	}
+	e.Watch.enqueued(messages[0].Kind)
+	if e.Hosts == nil {
+		return nil
 	}
 	for _, m := range messages {
 		if EnqueuedPos(&m) != store.NoPosition {
