@@ -62,14 +62,7 @@ func (l *Local) initiate(ch channel, to string) (*Session, error) {
 	}
 
 	var g greeting
-	theirs, err := g.preamble(ch.greetings)
-	if err != nil {
-		if g.n == 0 {
-			err = refused(err)
-		}
-		return nil, err
-	}
-	second, err := g.message(ch.greetings)
+	theirs, second, err := g.readReply(ch.greetings)
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +100,19 @@ func (l *Local) initiate(ch channel, to string) (*Session, error) {
 		_ = s.writeEmpty(wire.RecordFin)
 	}
 	return s, verdict
+}
+
+// readReply reads the responder's preamble and handshake message.
+func (g *greeting) readReply(c net.Conn) (wire.Preamble, []byte, error) {
+	preamble, err := g.preamble(c)
+	if err != nil {
+		if g.n == 0 {
+			err = refused(err)
+		}
+		return preamble, nil, err
+	}
+	message, err := g.message(c)
+	return preamble, message, err
 }
 
 // checkAnswer verifies that the responder is the expected node, that it admitted this node, and that
