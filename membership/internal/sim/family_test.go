@@ -75,6 +75,7 @@ func TestForkRegressions(t *testing.T) {
 		"a node joins a side that has merged with a third ring": 612508201173,
 		"it joins just before that merge":                       612508214086,
 		"a late Welcome makes the side reload after two joins":  612508214464,
+		"a node enters a side by a merge, and broadcasts":       612508216778,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

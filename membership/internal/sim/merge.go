@@ -62,7 +62,9 @@ func (r *Run) checkReloads() {
 // that of its author concurrently. Keeping w could expel a member of the winning side, against I7 and I25.
 // A leave counts as such an eviction only if the winning side has collected the membership that it ends.
 func (r *Run) lostFork(w *written, winner standing) bool {
-	concurrent := func(o *written) bool { return o.evictsAnother() && !r.inHistory(o.author, w) }
+	concurrent := func(o *written) bool {
+		return o.evictsAnother() && !r.inHistory(o.author, w) && r.hitsSide(o, w.author)
+	}
 	collected := func(o *written) bool { return r.collectedBefore(winner.epoch, o) }
 	dispensable := w.evictsAnother() || w.op.Reason == placement.Left && r.ledger.redundant(w, collected)
 	return dispensable && slices.ContainsFunc(r.expulsions(winner, w.author), concurrent)

@@ -65,15 +65,11 @@ func (r *Run) sameRing(a, b *world.Host) bool {
 	return false
 }
 
-// expulsions returns the evictions and removals by which the side of a has put out the side of b, in no order.
-// They are in the history of a, and not in that of b. Every check takes its notion of a side from here.
-//
-// The ledger decides this, and not the nodes' own findings. Listing each other proves nothing, because
-// each side may have inserted the other again.
+// expulsions returns the evictions and removals that are in the history of a and not in that of b, in no order.
 func (r *Run) expulsions(a, b standing) (found []*written) {
 	for _, w := range r.ledger.byDot {
 		expels := w.evictsAnother() || w.op.Reason == placement.Removed
-		if expels && r.inHistory(a, w) && !r.inHistory(b, w) && r.hitsSide(w, b, make(map[*written]bool)) {
+		if expels && r.inHistory(a, w) && !r.inHistory(b, w) {
 			found = append(found, w)
 		}
 	}
@@ -81,8 +77,16 @@ func (r *Run) expulsions(a, b standing) (found []*written) {
 }
 
 // hitsSide reports whether an expulsion puts out a node, or a member through which it joined unseen by the
-// author. followed holds the joins that have been searched, to which many paths may lead.
-func (r *Run) hitsSide(expulsion *written, s standing, followed map[*written]bool) bool {
+// author. Every check takes its notion of a side from here.
+//
+// The ledger decides this, and not the nodes' own findings. Listing each other proves nothing, because
+// each side may have inserted the other again.
+func (r *Run) hitsSide(expulsion *written, s standing) bool {
+	return r.followJoins(expulsion, s, make(map[*written]bool))
+}
+
+// followJoins implements hitsSide. followed holds the joins that it has searched, to which many paths may lead.
+func (r *Run) followJoins(expulsion *written, s standing, followed map[*written]bool) bool {
 	for _, w := range r.ledger.byKey[s.node] {
 		if followed[w] || !w.in(s.table) {
 			continue
@@ -93,7 +97,7 @@ func (r *Run) hitsSide(expulsion *written, s standing, followed map[*written]boo
 		}
 		if w.op.Reason == placement.Met && !r.inHistory(expulsion.author, w) {
 			followed[w] = true
-			if r.hitsSide(expulsion, w.via, followed) {
+			if r.followJoins(expulsion, w.via, followed) {
 				return true
 			}
 		}
@@ -101,9 +105,20 @@ func (r *Run) hitsSide(expulsion *written, s standing, followed map[*written]boo
 	return false
 }
 
-// forked reports whether the sides of two nodes have put each other out.
+// forked reports whether the sides of two nodes have put each other out. A node that holds an expulsion
+// is on the side of its author, even if it came there by a merge of rings, without a join.
 func (r *Run) forked(a, b standing) bool {
-	return len(r.expulsions(a, b)) > 0 && len(r.expulsions(b, a)) > 0
+	theirs := r.expulsions(b, a)
+	for _, byA := range r.expulsions(a, b) {
+		for _, byB := range theirs {
+			hitsA := r.hitsSide(byB, a) || r.hitsSide(byB, byA.author)
+			hitsB := r.hitsSide(byA, b) || r.hitsSide(byA, byB.author)
+			if hitsA && hitsB {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // sameSide reports whether two members are in one ring, and on one side of it if it has forked.
