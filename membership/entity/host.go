@@ -193,6 +193,7 @@ func (h *Host) listen(n *node) (err error) {
 		h.server.Kill()
 		return err
 	}
+	removeStarter := n.routes.Router(h.kind).SetStarter(h.pool.StartLocal)
 	removeSettler := n.exchange.Add(h.settler)
 	removeAdmin := n.gateway.Add(h.admin)
 	unregister := h.cluster.RegisterEntityHost(membership.EntityHost{
@@ -200,6 +201,7 @@ func (h *Host) listen(n *node) (err error) {
 	})
 	go func() {
 		h.follow()
+		removeStarter()
 		h.discard()
 		removeEntities()
 		removeSettler()

@@ -274,6 +274,22 @@ func (a *Activation) Committed(took time.Duration) { a.meter.AddCommit(took) }
 // Stopping implements commit.Activation.
 func (a *Activation) Stopping() bool { return a.stopping.Load() }
 
+// StopIfIdle implements commit.Activation. A call that arrives at the same time is turned back, as at any stop.
+func (a *Activation) StopIfIdle() bool {
+	// Kind.Init may have started timers, or opened a connection for the next message.
+	if a.pool.config.HasInit || a.pool.config.Pinned[a.key] || a.watchers.any.Load() {
+		return false
+	}
+	a.mu.Lock()
+	delivering := a.delivery != nil || a.backlog != nil && len(a.backlog.queue) > 0
+	a.mu.Unlock()
+	if delivering || a.currentServer().Stats().Waiting > 0 {
+		return false
+	}
+	a.stop()
+	return true
+}
+
 // release returns the answer to a call whose state is committed, or genserver.Later if the call is
 // a poll that has to wait. It must be called in the order of the runs, or a poll could miss a change.
 func (a *Activation) release(r commit.Reply) ([]byte, error) {

@@ -45,6 +45,25 @@ func (p *Pool) Wake(name string, done func()) {
 	}
 }
 
+// StartLocal is the shortcut of [Pool.Wake] for a caller on this node. It is a route.Starter.
+func (p *Pool) StartLocal(key string) bool {
+	// Any of these makes the start run user code, which could delay the caller past its deadline.
+	if p.config.HasInit || !p.durable || p.config.Pinned[key] {
+		return false
+	}
+	var a *Activation
+	p.mu.Lock()
+	if p.activations[key] == nil && !p.atLimitLocked(key) {
+		a, _, _ = p.acquireLocked(key, nil)
+	}
+	p.mu.Unlock()
+	if a == nil {
+		return false
+	}
+	a.start(func() {}, nil)
+	return a.startErr == nil
+}
+
 // tryWake returns a new activation of key, which the caller must start. Otherwise it returns a channel
 // that is closed when another attempt is worthwhile, or nil if none is needed or could succeed soon.
 func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {

@@ -249,6 +249,9 @@ func (r *repair) Preempt() {}
 // Stopping implements commit.Activation.
 func (r *repair) Stopping() bool { return r.stopping.Load() }
 
+// StopIfIdle implements commit.Activation.
+func (r *repair) StopIfIdle() bool { return false }
+
 // Answer implements commit.Activation.
 func (r *repair) Answer(commit.Reply) {}
 

@@ -100,6 +100,9 @@ type Activation interface {
 
 	// Stopping reports whether the activation is about to end.
 	Stopping() bool
+
+	// StopIfIdle begins to end the activation if nothing needs it, and reports whether it did.
+	StopIfIdle() bool
 }
 
 // Alarms is the host's schedule of alarms.

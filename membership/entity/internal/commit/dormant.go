@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -31,6 +32,8 @@ type dormantRecord struct {
 	epoch   context.Context // once it is done, the key may have had another owner
 
 	generation uint64 // of the host's fence, when the record was read
+
+	consumed dedup.RecentSet // only for a finished job, which has no Record
 }
 
 // usable reports whether r is probably still the stored record.
@@ -39,7 +42,7 @@ func (r *dormantRecord) usable(now time.Time) bool {
 }
 
 func (r *dormantRecord) size() int {
-	return len(r.key) + cap(r.State) + cap(r.Meta) + dormantOverhead
+	return len(r.key) + cap(r.State) + cap(r.Meta) + r.consumed.Size() + dormantOverhead
 }
 
 // dormantRecords holds the records of the keys that became dormant last. The zero value is empty.

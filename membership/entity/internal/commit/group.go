@@ -162,6 +162,9 @@ func (c *storeCommitter) flush() {
 		if errors.Is(err, protocol.ErrDocument) {
 			err = c.blame(&g, err)
 		}
+		if err == nil {
+			c.finishJob(&g)
+		}
 
 		for _, r := range g.replies {
 			if err != nil {

@@ -49,6 +49,7 @@ type Store struct {
 	conflicts atomic.Uint64
 	dormant   dormantRecords
 	filter    nameFilter
+	finished  dormantRecords // of jobs, which would otherwise displace the dormant states
 }
 
 // Open implements [Mode].
@@ -56,6 +57,7 @@ func (m *Store) Open(key, _, _ string, a Activation) Committer {
 	c := &storeCommitter{mode: m, key: key, activation: a, generation: m.Client.Fence.Generation()}
 	c.progress.L = &c.mu
 	c.previous = m.dormant.take(key) // whoever holds the key may write it, so the record must not stay
+	c.recallFinished()
 	return c
 }
 
@@ -92,6 +94,8 @@ type storeCommitter struct {
 	version uint64
 	alarm   store.AlarmTime
 	checked time.Time // when version was last known to be current
+
+	finished, returned bool // see finishJob
 
 	// generation is that of the host's fence before the state was read.
 	generation uint64
@@ -344,6 +348,9 @@ func (c *storeCommitter) Wait() {
 }
 
 func (c *storeCommitter) Remember(state []byte) {
+	if c.finished {
+		c.rememberFinished()
+	}
 	// Only a method can use the record. Nothing is kept of a deleted key.
 	if c.mode.StoreID == "" || len(state) == 0 || len(state) > maxDormantRecordBytes {
 		return

@@ -37,6 +37,15 @@ func (s *RecentSet) Add(id string, limit int, now time.Time) {
 	s.young[xxh3.HashString(id)] = true
 }
 
+// Size estimates the memory of the set in bytes.
+func (s *RecentSet) Size() int {
+	const perSet, perID = 200, 32
+	if s.young == nil {
+		return 0
+	}
+	return perSet + perID*(len(s.young)+len(s.old))
+}
+
 // Remove forgets ids.
 func (s *RecentSet) Remove(ids []string) {
 	for _, id := range ids {

@@ -168,7 +168,9 @@ func (c *call) locate(ctx context.Context, owner Host, active bool) (Host, error
 	if ctx.Err() != nil {
 		return Host{}, c.undelivered(protocol.ContextError(ctx))
 	}
-	if active {
+	// The receiver of a message is often dormant, and a failed attempt costs more than asking first.
+	started := (!active || c.delivers()) && c.router.startLocal(owner, c.key)
+	if active || started {
 		return owner, nil
 	}
 	if c.delivers() {

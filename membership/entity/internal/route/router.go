@@ -22,6 +22,7 @@ type Router struct {
 	invalid    error // the fault in kind, if any
 	intercepts bool  // the node has outgoing interceptors
 	calls      openCalls
+	starter    atomic.Pointer[Starter] // of the local host, if there is one
 
 	placement atomic.Pointer[Placement]
 	mu        sync.Mutex // held while placement is recomputed
