@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -152,6 +153,7 @@ func (c *storeCommitter) holdLocked(r *Run, write bool) {
 
 // flush commits groups and answers their calls, until none is left.
 func (c *storeCommitter) flush() {
+	flow.GrowStack()
 	var g group
 	for c.take(&g) {
 		began := time.Now()

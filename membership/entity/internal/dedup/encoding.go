@@ -39,10 +39,10 @@ const (
 
 // ParseMeta decodes the metadata of a record, which may be empty.
 func ParseMeta(data []byte) (Meta, error) {
-	var m Meta
 	if len(data) == 0 {
-		return m, nil
+		return Meta{}, nil
 	}
+	var m Meta
 	err := wire.Unmarshal(data, &m.unknown)
 	fields := map[uint64]any{
 		metaAlarm: &m.Alarm, metaExpired: &m.expired, metaSessions: &m.sessions, metaRows: &m.rows,

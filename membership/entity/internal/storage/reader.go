@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"crypto/sha256"
+	"runtime"
 	"sync"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 const (
 	// maxReads limits the keys of a batch.
 	maxReads = 128
+
+	// minCrowd is the number of reads in a batch after which the next read starts another batch.
+	minCrowd = 4
 
 	// MaxBatchedRecord is the size in bytes above which a batch omits a record.
 	MaxBatchedRecord = 32 << 10
@@ -36,6 +40,7 @@ type Reader struct {
 	mu       sync.Mutex
 	inFlight int
 	lastSent time.Time
+	crowded  bool       // the last batch had many reads, so the next read will probably not stay alone
 	open     *readBatch // accepts further reads, unless it is nil
 }
 
@@ -113,7 +118,10 @@ func (r *Reader) join(id []byte) (b *readBatch, position int) {
 	defer r.mu.Unlock()
 	if r.open == nil {
 		wait := readGap - time.Since(r.lastSent)
-		if r.inFlight == 0 || wait <= 0 {
+		if r.inFlight == 0 {
+			wait = 0
+		}
+		if wait <= 0 && !r.crowded {
 			r.sentLocked()
 			return nil, 0
 		}
@@ -160,6 +168,7 @@ func (r *Reader) send(b *readBatch, wait time.Duration) {
 		timer.Stop()
 	case <-timer.C:
 	}
+	runtime.Gosched() // the goroutines that can run may be about to read too
 	ctx, cancel := context.WithTimeout(context.Background(), r.db.StatementLimit())
 	defer cancel()
 	p, err := r.db.acquire(ctx, r.db.slots.all)
@@ -187,6 +196,7 @@ func (r *Reader) seal(b *readBatch) {
 	if r.open == b {
 		r.open = nil
 	}
+	r.crowded = len(b.ids) >= minCrowd*sha256.Size
 	r.sentLocked()
 }
 

@@ -55,6 +55,7 @@ type turnSource interface {
 
 // deliver makes one attempt to run a record, which has had the given failures.
 func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
+	flow.GrowStack()
 	inv := protocol.Invocation{Retries: failures}
 	calling := running // another host does not report the start of the handler
 	var turns turnSource = s.router
