@@ -79,12 +79,17 @@ func TestPostgresSchema(t *testing.T) {
 		execute(t, owner, `CREATE ROLE app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO app`)
 		for i, db := range []*sql.DB{s.open(t, setting("role", "app")), owner} {
 			commit(t, openTx(t, db, pgstore.Config{}), entity.Commit{Key: fmt.Sprint(i)})
+			wantJobRecord(t, openTx(t, db, pgstore.Config{}), db != owner)
 			var revised bool
 			must(t, owner.QueryRow(`SELECT prosrc LIKE '%Revision%' FROM pg_proc WHERE proname = 'clusterluck_entities_commit_v1'`).Scan(&revised))
 			if revised != (db == owner) {
 				t.Errorf("as the owner: %v; revised: %v", db == owner, revised)
 			}
 		}
+		var function string
+		must(t, owner.QueryRow(`SELECT pg_get_functiondef('clusterluck_entities_commit_v1'::regproc)`).Scan(&function))
+		execute(t, owner, strings.Replace(function, "-- Revision ", "-- Revision 2, not ", 1))
+		wantJobRecord(t, openTx(t, owner, pgstore.Config{}), false)
 	})
 	t.Run("names", func(t *testing.T) {
 		execute(t, db, `CREATE SCHEMA "Odd ""one"""; CREATE SCHEMA app`)
@@ -266,5 +271,18 @@ func TestPostgresEscapedBytesWorkOrAreRefused(t *testing.T) {
 		must(t, err)
 		swap(t, store, 0, "\x00\\\xff")
 		wantState(t, store, "\x00\\\xff", 1)
+	}
+}
+
+// wantJobRecord commits a job without a state, and checks whether that leaves a record.
+func wantJobRecord(t *testing.T, store *pgstore.TxStore, want bool) {
+	t.Helper()
+	m := entity.Message{ID: strings.Repeat("1", 32), Kind: "kind", Key: fmt.Sprint("job-", want), Method: "run"}
+	must(t, store.Enqueue(t.Context(), m))
+	version, err := store.Commit(t.Context(), entity.Commit{Kind: m.Kind, Key: m.Key, Consume: []string{m.ID}, OmitRecord: true})
+	must(t, err)
+	stored, err := store.FetchVersion(t.Context(), m.Kind, m.Key)
+	if err != nil || stored != version || (stored > 0) != want {
+		t.Errorf("a job returned version %d, and left %d with error %v; want a record: %v", version, stored, err, want)
 	}
 }

@@ -94,11 +94,12 @@ BEGIN
 	END IF;
 
 	-- With a plain equality on t.id, statistics of a small table make a scan of its whole index look cheapest.
-	-- A large state that is assigned to itself is not written again.
+	-- A large state that is assigned to itself is not written again. The comparison must read it.
 	WITH updated AS (
 		UPDATE "clusterluck_entities" AS t SET
 			version = t.version + 1,
-			state   = CASE WHEN t.state = substring(data, w.start + 32, w.state) THEN t.state ELSE substring(data, w.start + 32, w.state) END,
+			state   = CASE WHEN w.state > 16384 AND t.state = substring(data, w.start + 32, w.state) THEN t.state
+				ELSE substring(data, w.start + 32, w.state) END,
 			meta    = CASE WHEN w.meta < 0 THEN t.meta ELSE substring(data, w.start + 32 + w.state, w.meta) END,
 			deleted = CASE WHEN w.meta >= 0 AND w.state = 0 THEN now() END
 		FROM unnest(olds, starts, states, metas) WITH ORDINALITY AS w (old, start, state, meta, n)
