@@ -20,14 +20,13 @@ import (
 
 var post = entity.Method[string, struct{}]{Kind: "webhook", Name: "post"}
 
-func webhooks(client *http.Client, url string) entity.Kind[bool] {
-	return entity.Kind[bool]{
+func webhooks(client *http.Client, url string) entity.Kind[struct{}] {
+	return entity.Kind[struct{}]{
 		Name:          "webhook",
 		MaxRate:       20, // per second, in the whole cluster
 		MaxDeliveries: 8,  // at the same time, on each host
-		Handlers: []entity.Handler[bool]{
-			entity.Handle(post, func(ctx context.Context, tx *entity.Tx[bool], body string) (struct{}, error) {
-				*tx.State = true // commits only if the request succeeds
+		Handlers: []entity.Handler[struct{}]{
+			entity.Handle(post, func(ctx context.Context, tx *entity.Tx[struct{}], body string) (struct{}, error) {
 				return struct{}{}, request(ctx, client, url, tx.Key(), body)
 			}),
 		},

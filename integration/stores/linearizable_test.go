@@ -67,6 +67,7 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 		delete(minimums, "answered-fence")
 		maps.Copy(minimums, map[string]int{
 			"answered-transfer": 60, "alarms": 15, "duplicate-claims": 3, "repeated-replies": 20, "document-writes": 200,
+			"stateless-jobs":         20,
 			"committed-transactions": 10, "rolled-back-transactions": 4, "open-transactions": 2, "natively-changed-rows": 10, "bulk-enqueues": 5,
 			"repeated-enqueues": 5, "requests-found-in-table": 3,
 		})

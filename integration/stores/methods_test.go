@@ -18,7 +18,8 @@ import (
 )
 
 // With methods, each key has the list of the other workload, and an account. A transfer
-// sends its amount to another account, directly or through a key that waits for an alarm.
+// sends its amount to another account, directly, through a key that waits for an alarm, or through
+// one that has no state.
 type account struct {
 	List            string
 	Balance         int
@@ -42,11 +43,12 @@ type request struct {
 const opTransfer = "transfer"
 
 var (
-	change = entity.Method[request, reply]{Kind: kindName, Name: "change"}
-	read   = entity.View[request, reply]{Kind: kindName, Name: "read"}
-	debit  = entity.Method[transfer, int]{Kind: kindName, Name: "debit"} // replies with the position in Debits
-	hold   = entity.Method[transfer, struct{}]{Kind: kindName, Name: "hold"}
-	credit = entity.Method[transfer, struct{}]{Kind: kindName, Name: "credit"}
+	change  = entity.Method[request, reply]{Kind: kindName, Name: "change"}
+	read    = entity.View[request, reply]{Kind: kindName, Name: "read"}
+	debit   = entity.Method[transfer, int]{Kind: kindName, Name: "debit"} // replies with the position in Debits
+	hold    = entity.Method[transfer, struct{}]{Kind: kindName, Name: "hold"}
+	forward = entity.Method[transfer, struct{}]{Kind: kindName, Name: "forward"}
+	credit  = entity.Method[transfer, struct{}]{Kind: kindName, Name: "credit"}
 
 	methodMix = []string{opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opDelete, opTransfer, opTransfer}
 )
@@ -69,14 +71,22 @@ func (w *workload) handlers() []entity.Handler[account] {
 		entity.Handle(debit, func(_ context.Context, tx *tx, t transfer) (position int, err error) {
 			position = len(tx.State.Debits)
 			tx.State.Balance, tx.State.Debits = tx.State.Balance-t.Amount, append(tx.State.Debits, t.ID)
-			if t.Delay > 0 {
+			switch {
+			case t.Delay > 0:
 				hold.Send(tx, fmt.Sprint("hold", t.ID), t)
-			} else {
+			case t.ID%3 == 0:
+				forward.Send(tx, jobKey(t.ID), t)
+			default:
 				credit.Send(tx, t.To, t)
 			}
 			if t.Amount%5 == 0 {
 				err = errRefused // must undo the message too
 			}
+			return
+		}),
+		entity.Handle(forward, func(_ context.Context, tx *tx, t transfer) (_ struct{}, _ error) {
+			w.counts.add("stateless-jobs", 1)
+			credit.Send(tx, t.To, t)
 			return
 		}),
 		entity.Handle(hold, func(_ context.Context, tx *tx, t transfer) (_ struct{}, _ error) {
@@ -99,6 +109,9 @@ func (w *workload) handlers() []entity.Handler[account] {
 		}),
 	}
 }
+
+// jobKey returns the key without a state that forwards a transfer. Half of the transfers share one.
+func jobKey(id int) string { return fmt.Sprint("job", id%2*id) }
 
 // methodOutcome classifies the result of a method or a view.
 func methodOutcome(err error) (o outcome, name string) {
@@ -210,7 +223,18 @@ func (w *workload) audit(t *testing.T) error {
 		}
 		accounts[e.Key] = a
 	}
-	return errors.Join(w.auditTransfers(accounts), w.auditDocuments(t.Context(), accounts))
+	return errors.Join(w.auditTransfers(accounts), w.auditJobs(t.Context()), w.auditDocuments(t.Context(), accounts))
+}
+
+// auditJobs checks that forwarding has left no record.
+func (w *workload) auditJobs(ctx context.Context) error {
+	for id := 0; id < len(w.ledger.outcomes); id += 3 {
+		r, err := w.store.(fullStore).Fetch(ctx, kindName, jobKey(id))
+		if err != nil || r.Version > 0 {
+			return fmt.Errorf("key %s has version %d and error %v, want no record", jobKey(id), r.Version, err)
+		}
+	}
+	return nil
 }
 
 func (w *workload) awaitEmptyQueue(ctx context.Context) error {

@@ -66,7 +66,8 @@ type Kind[S any] struct {
 	Init func(ctx context.Context, e *Entity[S]) error
 
 	// Idle is the time without a call after which an entity's server stops, up to a
-	// quarter later. Timers do not count as calls. The default is 2 minutes.
+	// quarter later. Timers do not count as calls. With a Store and no Init, the server may stop
+	// as soon as a message has left its key without a state. The default is 2 minutes.
 	Idle time.Duration
 
 	// Expire is the time without a call after which a state is dropped from memory, up

@@ -20,10 +20,11 @@ const (
 )
 
 var (
-	payInvoice   = entity.Method[bill, receipt]{Kind: customerKind, Name: "pay"}
-	relayInvoice = entity.Method[bill, receipt]{Kind: customerKind, Name: "relay"}  // sends payInvoice
-	setRenewal   = entity.Method[bill, receipt]{Kind: customerKind, Name: "renew"}  // sets an alarm that does so
-	setLateFee   = entity.Method[bill, receipt]{Kind: customerKind, Name: "remind"} // sets an alarm that pays
+	payInvoice     = entity.Method[bill, receipt]{Kind: customerKind, Name: "pay"}
+	relayInvoice   = entity.Method[bill, receipt]{Kind: customerKind, Name: "relay"}   // sends payInvoice
+	forwardInvoice = entity.Method[bill, receipt]{Kind: customerKind, Name: "forward"} // does so from a key without a record
+	setRenewal     = entity.Method[bill, receipt]{Kind: customerKind, Name: "renew"}   // sets an alarm that does so
+	setLateFee     = entity.Method[bill, receipt]{Kind: customerKind, Name: "remind"}  // sets an alarm that pays
 )
 
 // A bill is the request of every method.
@@ -102,8 +103,18 @@ func commonRelease[S any](m *billingModel, n *scheduleNode, of func(*S) *custome
 				return m.s.receiptFor(b), m.pay(ctx, n, tx, of(tx.State), b)
 			}),
 			entity.Handle(relayInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
-				payInvoice.SendAt(tx, b.Key, b, b.Due)
+				// Only for the keys of the load: a drop or an erasure would not reach the message to the job.
+				if b.Invoice%2 == 0 && strings.HasPrefix(b.Key, "c") {
+					forwardInvoice.Send(tx, fmt.Sprint("job", b.Invoice/8), b)
+				} else {
+					payInvoice.SendAt(tx, b.Key, b, b.Due)
+				}
 				return m.s.receiptFor(bill{Invoice: b.Invoice}), nil
+			}),
+			entity.Handle(forwardInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
+				m.s.count("stateless-jobs")
+				payInvoice.SendAt(tx, b.Key, b, b.Due)
+				return receipt{}, nil
 			}),
 			entity.Handle(setRenewal, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				of(tx.State).Renewal = b

@@ -24,14 +24,13 @@ import (
 
 var post = entity.Method[string, struct{}]{Kind: "webhook", Name: "post"}
 
-func webhooks(client *http.Client, url string) entity.Kind[bool] {
-	return entity.Kind[bool]{
+func webhooks(client *http.Client, url string) entity.Kind[struct{}] {
+	return entity.Kind[struct{}]{
 		Name:          "webhook",
 		MaxRate:       20, // per second, in the whole cluster
 		MaxDeliveries: 8,  // at the same time, on each host
-		Handlers: []entity.Handler[bool]{
-			entity.Handle(post, func(ctx context.Context, tx *entity.Tx[bool], body string) (struct{}, error) {
-				*tx.State = true // commits only if the request succeeds
+		Handlers: []entity.Handler[struct{}]{
+			entity.Handle(post, func(ctx context.Context, tx *entity.Tx[struct{}], body string) (struct{}, error) {
 				return struct{}{}, request(ctx, client, url, tx.Key(), body)
 			}),
 		},
@@ -61,7 +60,7 @@ func request(ctx context.Context, client *http.Client, url, id, body string) err
 
 var fanOut = entity.Method[[]string, struct{}]{Kind: "webhook", Name: "fan-out"}
 
-func sendToEach(_ context.Context, tx *entity.Tx[bool], keys []string) (struct{}, error) {
+func sendToEach(_ context.Context, tx *entity.Tx[struct{}], keys []string) (struct{}, error) {
 	for _, key := range keys {
 		post.Send(tx, key, key)
 	}

@@ -1,0 +1,144 @@
+package entity_test
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// These tests check the messages that leave their keys without a state.
+
+// runJobs makes each deposit to a key other than "sum" a job, which leaves no state and deposits 1 there.
+func (b *bank) runJobs(observe func(*accountTx)) {
+	b.onDeposit.Store(new(func(tx *accountTx) error {
+		if tx.Key() != "sum" {
+			observe(tx)
+			deposit.Send(tx, "sum", 1)
+			*tx.State = account{}
+		}
+		return nil
+	}))
+}
+
+func (b *bank) wantActiveEntities(want int) {
+	b.t.Helper()
+	got := 0
+	for _, h := range b.hosts {
+		got += h.Stats().Active
+	}
+	if got != want {
+		b.t.Errorf("%d entities are active, want %d", got, want)
+	}
+}
+
+func (b *bank) wantRecord(key string, want bool) {
+	b.t.Helper()
+	r, err := b.store.Memory.Fetch(b.t.Context(), "account", key)
+	if got := r.Version > 0; got != want || err != nil {
+		b.t.Errorf("key %s has a record: %v, with error %v; want %v", key, got, err, want)
+	}
+}
+
+func TestStatelessJobsLeaveNothing(t *testing.T) {
+	withPaths(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		const jobs = 30
+		b.runJobs(func(*accountTx) {})
+		for i := range jobs {
+			b.enqueueEach(1, strconv.Itoa(i))
+		}
+		elapse(5 * time.Second)
+		b.wantBalance("sum", jobs)
+		b.wantActiveEntities(1)
+		for i := range jobs {
+			b.wantRecord(strconv.Itoa(i), false)
+		}
+	})
+}
+
+func TestStatelessKeyInRegularUse(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		var ids sync.Map
+		b.runJobs(func(tx *accountTx) {
+			if _, repeated := ids.LoadOrStore(tx.ID(), true); repeated {
+				t.Errorf("two runs have the ID %s", tx.ID())
+			}
+		})
+		for _, n := range []int{1, 1, 20} {
+			b.enqueueEach(n, "job")
+			elapse(time.Second)
+		}
+		b.wantActiveEntities(2)
+
+		s.failNext(loseReply)
+		b.enqueueEach(1, "job")
+		elapse(time.Minute)
+		b.wantBalance("sum", 23)
+		b.wantRecord("job", false)
+
+		b.onDeposit.Store(nil)
+		b.enqueueEach(1, "job")
+		elapse(time.Second)
+		b.wantBalance("job", 1)
+	})
+}
+
+// A host of an earlier release can deliver a message that the key's owner has taken too.
+func TestStatelessJobRecognizesALateCopy(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		var runs atomic.Int64
+		b.runJobs(func(*accountTx) { runs.Add(1) })
+		if err := deposit.EnqueueAt(t.Context(), b.store, "job", 1, time.Now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		rows, _ := b.store.Delayed(t.Context(), "account", 1)
+		elapse(5 * time.Second)
+		b.wantActiveEntities(1)
+
+		b.wantBalance("job", 0) // starts the entity
+		node := b.Node("n1")
+		owner, _ := route.NewRouter(node, "account").Placement().HostOf("job")
+		inv := &protocol.Invocation{Request: []byte{1}, Message: rows[0].ID, Store: owner.Instance.StoreID}
+		_, err := genserver.Call[[]byte](t.Context(), node.Kernel(), protocol.EntityServer("account", "job", ""), protocol.MethodPrefix+deposit.Name, inv)
+		if err != nil || runs.Load() != 1 {
+			t.Errorf("the copy returned %v, and the handler has run %d times, want once", err, runs.Load())
+		}
+	})
+}
+
+// A recordingStore is a store that was written before Commit.OmitRecord.
+type recordingStore struct{ entity.LeaseStore }
+
+func (s recordingStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	c.OmitRecord = false
+	return s.LeaseStore.Commit(ctx, c)
+}
+
+func TestStatelessJobOnAStoreThatKeepsRecords(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.restart("n1", recordingStore{b.store.Memory})
+		b.runJobs(func(*accountTx) {})
+		b.enqueueEach(3, "job")
+		elapse(5 * time.Second)
+		b.wantBalance("sum", 3)
+		b.wantRecord("job", true)
+	})
+}
+
+func TestStatelessEntityWithInitStaysActive(t *testing.T) {
+	k := entity.Kind[account]{Init: func(context.Context, *entity.Entity[account]) error { return nil }}
+	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+		b.runJobs(func(*accountTx) {})
+		b.enqueueEach(1, "job")
+		elapse(5 * time.Second)
+		b.wantActiveEntities(2)
+		b.wantRecord("job", false)
+	})
+}
