@@ -131,6 +131,9 @@ func bump(kind string) entity.Method[int, int] {
 	return entity.Method[int, int]{Kind: kind, Name: "bump"}
 }
 
+// The reply of longReply makes its key move its request IDs to their table.
+var longReply = entity.Method[int, []byte]{Kind: "request", Name: "long"}
+
 func startLockLoad(t *testing.T, store fullStore) *lockLoad {
 	l := &lockLoad{logFile: filepath.Join(t.TempDir(), "log"), flows: make(map[string]flowResult)}
 	running, cancel := context.WithCancel(t.Context())
@@ -195,18 +198,13 @@ func lockFlows(t *testing.T, node *membership.Cluster, store fullStore) map[stri
 	flows["create"] = func(ctx context.Context, n int) error {
 		return errorOf(bump("create").Call(ctx, node, fmt.Sprint(keys+n), -1))
 	}
-	// The key "busy" writes the table of request IDs now and then, and each repetition reads it.
-	request := func(ctx context.Context, n int) error {
-		return errorOf(bump("request").CallWithID(ctx, node, "busy", fmt.Sprint(n), -1))
-	}
-	for n := range keys {
-		must(t, request(t.Context(), n))
-	}
+	// Each new ID writes the table of request IDs, and each repetition reads it.
 	flows["request"] = func(ctx context.Context, n int) error {
-		if n%10 == 9 {
-			return request(ctx, 0)
-		}
-		return request(ctx, keys+n)
+		id := n * (n % 2)
+		return errorOf(longReply.CallWithID(ctx, node, fmt.Sprint(n%keys), fmt.Sprint(id), 0))
+	}
+	for n := 0; n < keys; n += 2 {
+		must(t, flows["request"](t.Context(), n))
 	}
 	flows["view"] = func(ctx context.Context, n int) error { return errorOf(store.Fetch(ctx, "update", fmt.Sprint(n%keys))) }
 	flows["enqueue"] = func(ctx context.Context, n int) error {
@@ -247,6 +245,10 @@ func startTallies(t *testing.T, node *membership.Cluster, store entity.Store, na
 		kind.Document = func(s *tally) any {
 			return map[string]any{"N": s.N, "Size": "large", "Status": strings.Repeat("long", 20)}
 		}
+	case "request":
+		kind.Handlers = append(kind.Handlers, entity.Handle(longReply, func(context.Context, *entity.Tx[tally], int) ([]byte, error) {
+			return make([]byte, 4<<10), nil
+		}))
 	case "alarm":
 		when := func(s *tally) time.Time { return year2200.Add(time.Duration(s.N) * time.Second) }
 		kind.Handlers = append(kind.Handlers, entity.Alarm(when, func(context.Context, *entity.Tx[tally]) error { return nil }))
