@@ -190,8 +190,8 @@ func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 			_, err := erase(b.localAdmin(), t.Context(), "account", "k")
 			b.succeed(err)
 			for _, row := range requestRows(t, b.store.Memory, "account", "k") {
-				if bytes.Contains(row.Result, secret) {
-					t.Fatalf("the row %x has its reply", row.ID.Name)
+				if len(row.Result) > 1 {
+					t.Fatalf("the row %x has more than the tag of its reply", row.ID.Name)
 				}
 			}
 			elapse(3 * time.Minute)
