@@ -76,6 +76,7 @@ func TestForkRegressions(t *testing.T) {
 		"it joins just before that merge":                       612508214086,
 		"a late Welcome makes the side reload after two joins":  612508214464,
 		"a node enters a side by a merge, and broadcasts":       612508216778,
+		"a node has merged the evictions of both sides":         612508208198,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

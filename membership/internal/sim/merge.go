@@ -114,7 +114,8 @@ func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
 			continue
 		}
 		member := r.lastStanding(o)
-		opposesSender := r.forked(sender, member) && !r.forked(yielder, member)
+		// A node that holds the evictions of both sides is on neither, and both contest it.
+		opposesSender := r.forked(sender, member) && len(r.expulsions(yielder, member)) == 0
 		if opposesSender || r.views[o.Index].placed == v.placed {
 			side[o.Node] = true
 		}
