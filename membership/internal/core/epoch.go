@@ -82,6 +82,10 @@ func (n *Node) recordAdoption(now time.Time, in admission.Invitation, ringIDs []
 		key := e.Key()
 		if id, ok := message.ParseRingID(key); ok && slices.Contains(ringIDs, id) && !adoption.Recorded(n.replica.Entry(key)) {
 			author := placement.NewAuthor(n.rng) // so that it supersedes no other operation
+			if former := n.replica.Epoch; former != nil {
+				// The adoption's time replaces this ring's horizon, which may be ahead of the local clock.
+				author.Observe(former.Horizon)
+			}
 			n.take(now, author.Write(now, nil, key, adoption.Op(n.replica.ID)), message.PassAll, "", out)
 		}
 	}

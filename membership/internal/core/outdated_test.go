@@ -132,3 +132,51 @@ func TestNewMemberSurvivesWithItsHost(t *testing.T) {
 		w.agree("a:1 b:1 c:1 new:1 x:1 y:1", "a", "x", "new")
 	}
 }
+
+// A backup lists a forgotten member whose clock was fast, so its join looks recent. An adopted epoch
+// has the horizon of another ring, which has never seen that join.
+func TestFastClockRestoresNoForgottenMember(t *testing.T) {
+	for _, adopts := range []bool{false, true} {
+		t.Run(fmt.Sprintf("adopts=%t", adopts), func(t *testing.T) {
+			w := collecting(t, core.Config{RemoveDownAfter: 2 * time.Second}, "a", "b", "c")
+			w.config.RemoveDownAfter = 0 // of the nodes that start later
+			w.ahead = map[string]time.Duration{"gone": time.Hour}
+			w.fresh("gone")
+			w.must(w.meet("gone", "a"))
+			w.run(2 * time.Second)
+			backup := w.nodes["c"].disk
+			w.kill("gone")
+			w.run(time.Minute)
+			w.churn("a")
+			w.churn("a")
+			if w.knows("a", "gone") {
+				t.Fatal("a has not forgotten the evicted member")
+			}
+
+			w.fresh("p")
+			for adopts && w.collections("p") <= w.collections("a") {
+				w.churn("p")
+			}
+			w.must(w.meet("p", "a"))
+			w.run(5 * time.Second)
+
+			w.partition([]string{"c", "x", "y"})
+			w.fresh("x")
+			w.fresh("y")
+			w.must(w.meet("y", "x"))
+			w.restart("c", backup)
+			w.must(w.meet("x", "c"))
+			w.run(time.Second)
+			if !w.knows("x", "gone") {
+				t.Fatal("the backup does not list the evicted member")
+			}
+
+			w.partition()
+			w.run(time.Minute)
+			w.agree("a:1 b:1 c:1 p:1 x:1 y:1", "a", "c", "p", "x")
+			if w.count("a", effect.Entered, "gone") != 1 {
+				t.Error("the former member has returned")
+			}
+		})
+	}
+}

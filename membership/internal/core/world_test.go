@@ -33,6 +33,7 @@ type world struct {
 	narrow bool                                      // split every message into its smallest parts
 	loses  func(from string, m message.Message) bool // reports whether to drop a message; nil drops none
 	behind time.Duration                             // how far a node's clock is behind at startup only
+	ahead  map[string]time.Duration                  // how far a node's clock is ahead when it receives a message
 	leases bool                                      // grant every request for the lease; otherwise none is answered
 	rules  map[string]bool                           // those that have applied on any node
 	frozen map[string][]func(m *member, out *effect.Output)
@@ -160,7 +161,7 @@ func (w *world) carryOut(m *member, out *effect.Output) {
 		for _, msg := range w.parts(s.Msg) {
 			w.after(time.Millisecond, func() {
 				if to := w.running(s.To); to != nil && to.links[name] {
-					w.do(s.To, func(m *member, out *effect.Output) { m.Receive(w.now, name, msg, out) })
+					w.do(s.To, func(m *member, out *effect.Output) { m.Receive(w.now.Add(w.ahead[s.To]), name, msg, out) })
 				}
 			})
 		}
