@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
@@ -34,7 +35,7 @@ func configOf(stderr io.Writer, args ...string) (c service.Config, flags *pflag.
 
 func TestFlagsDescribeTheNode(t *testing.T) {
 	c, _, err := configOf(io.Discard, strings.Fields(`--id a --hostname= --port 9 --advertise db.example --ring r --zone z --data-dir d
-		--weight 7 --min-members 2 --no-relay --layout clusterluck --pfactor 4 --default-weight 5 --meet b@h:1 --meet dns+srv:db
+		--weight 7 --min-members 2 --no-relay --layout clusterluck --pfactor 4 --default-weight 5 --meet "b,c@h:1" --meet dns+srv:db
 		--evict-after 5m --evict-quorum 3 --readmit --forget-after 1h --key short --allow-weak-cookie --leave-on-exit
 		--http off --http-token-file unused`)...)
 	want := membership.Config{
@@ -45,6 +46,17 @@ func TestFlagsDescribeTheNode(t *testing.T) {
 	}
 	if err != nil || !c.Leave || !reflect.DeepEqual(c.Node, want) {
 		t.Errorf("got  %+v, Leave %v and %v\nwant %+v", c.Node, c.Leave, err, want)
+	}
+}
+
+// A supervisor may wait for a missing cookie file, but not for a flag to become valid.
+func TestInvalidFlagOutranksMissingCookie(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for layout, want := range map[string]int{"v1": cli.ExitNotFound, "x": cli.ExitUsage} {
+		_, _, err := configOf(io.Discard, "--cookie-file", "missing", "--layout", layout)
+		if got := cli.Code(err); got != want {
+			t.Errorf("--layout %s: got exit code %d for %q, want %d", layout, got, err, want)
+		}
 	}
 }
 

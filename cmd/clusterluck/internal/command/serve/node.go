@@ -21,7 +21,7 @@ func (s *serveFlags) config(e *app.Env) (service.Config, error) {
 	c, err := service.FromFlags(s.lookup, e.Stderr)
 	if err != nil {
 		code := cli.ExitUsage
-		if file, ok := errors.AsType[*fs.PathError](err); ok && file.Path == e.Target.CookieFile && errors.Is(file, fs.ErrNotExist) {
+		if lacksCookie(err, e.Target.CookieFile) {
 			code = cli.ExitNotFound
 		}
 		return c, cli.Errorf(code, "%s", strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -33,6 +33,13 @@ func (s *serveFlags) config(e *app.Env) (service.Config, error) {
 	return c, nil
 }
 
+// lacksCookie reports whether the first fault in an error of service.FromFlags is that the cookie file is missing.
+func lacksCookie(err error, path string) bool {
+	file, ok := errors.AsType[*fs.PathError](err)
+	missing := ok && file.Path == path && errors.Is(file, fs.ErrNotExist)
+	return missing && strings.HasPrefix(err.Error(), "--cookie-file:")
+}
+
 // lookup returns the value of a flag in the form that service.FromFlags takes.
 func (s *serveFlags) lookup(name string) string {
 	flag := s.all.Lookup(name)
@@ -40,7 +47,11 @@ func (s *serveFlags) lookup(name string) string {
 	case flag == nil, name == "http-token-file" && s.http == "off":
 		return ""
 	case name == "meet":
-		return strings.Join(s.meet, ",")
+		seeds := make([]string, len(s.meet))
+		for i, text := range s.meet {
+			_, seeds[i] = nodeconf.Seed(text) // without its ID, which may contain a comma
+		}
+		return strings.Join(seeds, ",")
 	case name == "hostname":
 		return cmp.Or(flag.Value.String(), "0.0.0.0") // an explicitly empty host is the wildcard
 	}
