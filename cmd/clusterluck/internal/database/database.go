@@ -129,6 +129,8 @@ func (db *DB) explain(ctx context.Context, err error, table string) error {
 	switch {
 	case isMissingTable(err):
 		return cli.Errorf(cli.ExitNotFound, "the %s database has no table %s: check the URL, and --database-table", db.engine, table)
+	case isReadOnly(err):
+		return cli.Errorf(cli.ExitRefused, "%s is read-only, as a standby is; the command needs to write the store: %s", db.engine, cause)
 	case isDenied(err):
 		return cli.Errorf(cli.ExitRefused, "%s denied access; the command needs a role that can write the store: %s", db.engine, cause)
 	case lockPattern.MatchString(cause):
@@ -145,10 +147,13 @@ func isMissingTable(err error) bool {
 	return err != nil && (hasCode(err, "42P01", "1146") || strings.Contains(err.Error(), "no such table"))
 }
 
-// isDenied reports a wrong password, a missing privilege, or a database that takes no writes.
+// isDenied reports a wrong password or a missing privilege.
 func isDenied(err error) bool {
-	return hasCode(err, "28000", "28P01", "42501", "25006", "1044", "1045", "1142", "1290", "1792") ||
-		strings.Contains(err.Error(), "readonly database")
+	return hasCode(err, "28000", "28P01", "42501", "1044", "1045", "1142")
+}
+
+func isReadOnly(err error) bool {
+	return hasCode(err, "25006", "1290", "1792") || strings.Contains(err.Error(), "readonly database")
 }
 
 // hasCode reports whether err has one of the given SQLSTATEs of PostgreSQL, or error numbers of MySQL.
