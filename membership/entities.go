@@ -114,6 +114,10 @@ type EntityStats struct {
 	// OldFormat reports whether the host writes only data that older releases understand, as it does
 	// until entity.Admin.UpgradeStore.
 	OldFormat bool `json:"old_format,omitempty"`
+
+	// NoRequestTable reports whether the store's table of request IDs has been missing or inaccessible since
+	// the host started. The database then needs a migration or a grant.
+	NoRequestTable bool `json:"no_request_table,omitempty"`
 }
 
 // plus returns s with the counters of t added to its own. The zero value takes the kind of t.

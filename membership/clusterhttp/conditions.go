@@ -142,6 +142,12 @@ var conditions = []condition{
 		},
 	},
 	{
+		"unmigrated", notice, ofStore, func(h host) bool { return h.NoRequestTable }, nil,
+		func(kindTotal, host) string {
+			return "the table of request IDs is missing or inaccessible: migrate the database, and grant access; see docs/how-to/upgrade.md"
+		},
+	},
+	{
 		"old-format", notice, ofStore, func(h host) bool { return h.OldFormat }, nil,
 		func(kindTotal, host) string {
 			return "the store has the old format; once you will not roll back, run clusterluck entity upgrade-store"

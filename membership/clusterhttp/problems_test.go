@@ -92,6 +92,7 @@ func TestDiagnoseCombinesHosts(t *testing.T) {
 		"partial pause":              {stats{Paused: true}, stats{}, 0, "paused, except on b"},
 		"different clocks":           {stats{StoreClockOffset: time.Second}, stats{StoreClockOffset: -time.Minute}, 0, "up to 60 s behind"},
 		"different faults":           {stats{StoreFault: "disk\nfull"}, stats{StoreFault: "silent"}, 0, "disk full (clusterluck entity kinds"},
+		"missing table":              {stats{NoRequestTable: true}, stats{}, 0, "migrate the database"},
 		"old format":                 {stats{OldFormat: true}, stats{OldFormat: true}, 0, "upgrade-store"},
 	} {
 		got := Diagnose(nil, []membership.MemberEntities{

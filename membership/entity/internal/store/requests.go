@@ -31,6 +31,7 @@ type Requests struct {
 	client  *Client
 	format  *Format
 	used    atomic.Bool // since the last sweep
+	found   atomic.Bool // by Missing
 }
 
 // NewRequests returns the access to the table of s, which is the store of c. If f is nil, no commit adds rows.
@@ -40,6 +41,18 @@ func NewRequests(s any, c *Client, f *Format) *Requests {
 
 // Exists reports whether the store has the table. It is false if r is nil.
 func (r *Requests) Exists() bool { return r != nil && r.table != nil && r.table.Exists() }
+
+// Missing reports whether the store would use the table, but has yet to find it. Once it has, Missing
+// causes no further reads of the catalog. It is false if r is nil.
+func (r *Requests) Missing() bool {
+	if r == nil || r.table == nil || r.wrapped || r.found.Load() {
+		return false
+	}
+	if r.Exists() {
+		r.found.Store(true)
+	}
+	return !r.found.Load()
+}
 
 // Open reports whether a commit may add rows. It is false if r is nil.
 func (r *Requests) Open() bool { return r != nil && !r.wrapped && r.format.Current() && r.Exists() }
@@ -111,8 +124,11 @@ func (r *Requests) Expire(ctx context.Context, before AlarmTime) (deleted int, _
 }
 
 // Sweep deletes expired rows until ctx is done. An idle host sends one statement an hour, for the rows of hosts that
-// have stopped. Sweep returns at once if r is nil.
+// have stopped. Sweep first warns if the table is missing, and returns at once if r is nil.
 func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
+	if r.Missing() {
+		log.Warn("the table of request IDs is missing or inaccessible: migrate the database, and grant access; see docs/how-to/upgrade.md")
+	}
 	pause, last := firstSweepPause, time.Now()
 	for r != nil && r.table != nil {
 		select {
@@ -120,6 +136,7 @@ func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
 		case <-ctx.Done():
 			return
 		}
+		r.Missing() // so that the statistics of an idle host follow a migration
 		used := r.used.Swap(false)
 		if !r.format.Current() || !used && time.Since(last) < pause {
 			continue
