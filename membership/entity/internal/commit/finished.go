@@ -5,11 +5,11 @@ import "time"
 // maxFinishedAge is how long a host remembers the key of a finished job.
 const maxFinishedAge = 2 * time.Minute
 
-// finishJob follows the commit of g. If its messages have left the key without a state, the key was probably
+// finishJob follows the commit of g. If its messages or alarms have left the key without a state, the key was probably
 // that of a single job, and its entity stops without waiting for Kind.Idle. A key that has returned after such
 // a stop is in regular use, and stays active.
 func (c *storeCommitter) finishJob(g *group) {
-	if len(g.consume) == 0 || len(g.last.State) > 0 || c.returned {
+	if !g.delivered || len(g.last.State) > 0 || c.returned {
 		return
 	}
 	c.mu.Lock()

@@ -27,6 +27,7 @@ type group struct {
 	setDocument bool // last.Document must be written
 	unschedule  bool // the alarm's row is deleted, whatever alarms the key has
 	mayMove     bool // it adds a request ID; no other commit depends on their table
+	delivered   bool // it writes the run of a message or an alarm
 	inDoubt     bool // a run follows an attempt in doubt
 
 	work time.Duration // of the handlers that a failed write would waste
@@ -131,6 +132,7 @@ func (c *storeCommitter) holdLocked(r *Run, write bool) {
 	if write {
 		g.write = true
 		g.work += r.Took
+		g.delivered = g.delivered || r.Delivery
 		switch {
 		case inv.Store != "":
 			g.consume = append(g.consume, inv.Message)
