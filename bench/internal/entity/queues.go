@@ -44,7 +44,7 @@ type queue struct {
 
 	table      string
 	unfinished string // the condition for the table's rows that are not done
-	remains    string // the table in which finished jobs may leave rows
+	remains    string // the rows that finished jobs may leave, which exclude the hosts' own records
 }
 
 // A queueStarter starts one of the compared systems.
@@ -69,7 +69,7 @@ func startEntityQueue(b *testbed, w workers) (*queue, error) {
 	if w.localSender {
 		sender = stores[0]
 	}
-	q := &queue{table: "states_queue", unfinished: "true", remains: "states"}
+	q := &queue{table: "states_queue", unfinished: "true", remains: "states WHERE kind = '" + kindName + "'"}
 	if q.pool, err = b.newPool(); err != nil {
 		return nil, err
 	}
