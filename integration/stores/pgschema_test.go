@@ -5,9 +5,12 @@ package stores_test
 //lint:file-ignore SA1019 pgstore.New and Claim are deprecated, but must keep working.
 
 import (
+	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -66,9 +69,11 @@ func TestPostgresSchema(t *testing.T) {
 			`DELETE FROM clusterluck_entities WHERE state = '' AND deleted < now() - interval '7 days'`)
 		execute(t, db, manualBlock(t, "sql", "SELECT encode(kind"))
 
-		execute(t, db, `ALTER TABLE clusterluck_entities_queue SET UNLOGGED`)
-		_, err = pgstore.NewTx(t.Context(), app, pgstore.Config{})
-		wantError(t, err, "queue is unlogged")
+		for _, table := range []string{"requests", "queue"} {
+			execute(t, db, `ALTER TABLE clusterluck_entities_`+table+` SET UNLOGGED`)
+			_, err = pgstore.NewTx(t.Context(), app, pgstore.Config{})
+			wantError(t, err, table+" is unlogged")
+		}
 	})
 	t.Run("the commit function is revised if the role may do so", func(t *testing.T) {
 		dump, err := os.ReadFile("testdata/format1/postgres.sql")
@@ -86,9 +91,17 @@ func TestPostgresSchema(t *testing.T) {
 				t.Errorf("as the owner: %v; revised: %v", db == owner, revised)
 			}
 		}
+		must(t, pgstore.Migrate(t.Context(), owner, pgstore.Config{}))
 		var function string
 		must(t, owner.QueryRow(`SELECT pg_get_functiondef('clusterluck_entities_commit_v1'::regproc)`).Scan(&function))
 		execute(t, owner, strings.Replace(function, "-- Revision ", "-- Revision 2, not ", 1))
+		for _, db := range []*sql.DB{s.open(t, setting("role", "app")), owner} {
+			var log strings.Builder
+			openTx(t, db, pgstore.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			if strings.Contains(log.String(), "commit function is outdated") == (db == owner) {
+				t.Errorf("as the owner: %v; got the log %q", db == owner, &log)
+			}
+		}
 		wantJobRecord(t, openTx(t, owner, pgstore.Config{}), false)
 	})
 	t.Run("names", func(t *testing.T) {
@@ -274,15 +287,27 @@ func TestPostgresEscapedBytesWorkOrAreRefused(t *testing.T) {
 	}
 }
 
-// wantJobRecord commits a job without a state, and checks whether that leaves a record.
+// wantJobRecord runs a job without a state, and checks whether that leaves a record.
 func wantJobRecord(t *testing.T, store *pgstore.TxStore, want bool) {
 	t.Helper()
-	m := entity.Message{ID: strings.Repeat("1", 32), Kind: "kind", Key: fmt.Sprint("job-", want), Method: "run"}
-	must(t, store.Enqueue(t.Context(), m))
-	version, err := store.Commit(t.Context(), entity.Commit{Kind: m.Kind, Key: m.Key, Consume: []string{m.ID}, OmitRecord: true})
+	run := entity.Method[int, int]{Kind: "job", Name: "run"}
+	handler := entity.Handle(run, func(context.Context, *entity.Tx[struct{}], int) (int, error) { return 0, nil })
+	node := startLoggedNode(t, os.DevNull)
+	host, err := entity.Start(t.Context(), node, entity.Kind[struct{}]{Name: run.Kind, Store: store, Handlers: []entity.Handler[struct{}]{handler}})
 	must(t, err)
-	stored, err := store.FetchVersion(t.Context(), m.Kind, m.Key)
-	if err != nil || stored != version || (stored > 0) != want {
-		t.Errorf("a job returned version %d, and left %d with error %v; want a record: %v", version, stored, err, want)
+	defer host.Close()
+
+	key := fmt.Sprint(want)
+	must(t, run.Enqueue(t.Context(), store, key, 1))
+	eventually(t, time.Minute, func() error {
+		backlog, err := store.Backlog(t.Context(), run.Kind)
+		if backlog.Messages > 0 {
+			return errors.New("the job is still queued")
+		}
+		return err
+	})
+	stored, err := store.FetchVersion(t.Context(), run.Kind, key)
+	if err != nil || (stored > 0) != want {
+		t.Errorf("a job left version %d, with error %v; want a record: %v", stored, err, want)
 	}
 }

@@ -50,10 +50,11 @@ type txBackend struct {
 	store    TxStore
 	versions VersionFetcher // nil if only Fetch can read a version
 	kind     string
+	native   bool // store is one of this module, without a wrapper
 }
 
 func newTxBackend(s TxStore, kind string) txBackend {
-	b := txBackend{store: s, kind: kind}
+	b := txBackend{store: s, kind: kind, native: store.TableOf(s) != nil}
 	if !embeds[VersionFetcher](s) {
 		b.versions, _ = s.(VersionFetcher)
 	}
@@ -81,9 +82,10 @@ func (b txBackend) Commit(ctx context.Context, c store.Commit) (uint64, error) {
 	exported := Commit{
 		Kind: b.kind, Key: c.Key, Old: c.Old, State: c.State, Meta: c.Meta,
 		SetAlarm: c.SetAlarm, Alarm: c.Alarm.Time(), Send: send, Consume: c.Consume,
-		SetDocument: c.SetDocument, Document: c.Document, OmitRecord: c.OmitRecord,
+		SetDocument: c.SetDocument, Document: c.Document,
 	}
 	store.AttachRequests(&exported, c.Requests)
+	store.AllowOmission(&exported, c.OmitRecord && b.native)
 	return b.store.Commit(ctx, exported)
 }
 

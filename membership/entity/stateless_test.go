@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -58,7 +59,7 @@ func TestStatelessJobsLeaveNothing(t *testing.T) {
 		b.wantBalance("sum", jobs)
 		b.wantActiveEntities(1)
 		for i := range jobs {
-			b.wantRecord(strconv.Itoa(i), false)
+			b.wantRecord(strconv.Itoa(i), s.adapted)
 		}
 	})
 }
@@ -81,7 +82,7 @@ func TestStatelessKeyInRegularUse(t *testing.T) {
 		b.enqueueEach(1, "job")
 		elapse(time.Minute)
 		b.wantBalance("sum", 23)
-		b.wantRecord("job", false)
+		b.wantRecord("job", s.adapted)
 
 		b.onDeposit.Store(nil)
 		b.enqueueEach(1, "job")
@@ -113,22 +114,55 @@ func TestStatelessJobRecognizesALateCopy(t *testing.T) {
 	})
 }
 
-// A recordingStore is a store that was written before Commit.OmitRecord.
-type recordingStore struct{ entity.LeaseStore }
-
-func (s recordingStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	c.OmitRecord = false
-	return s.LeaseStore.Commit(ctx, c)
+// An auditingStore is a wrapper that relies on the documented result of Commit.
+type auditingStore struct {
+	*storetest.Memory
+	t *testing.T
 }
 
-func TestStatelessJobOnAStoreThatKeepsRecords(t *testing.T) {
+func (s auditingStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	version, err := s.Memory.Commit(ctx, c)
+	if err == nil && version <= c.Old {
+		s.t.Errorf("the commit of key %s returned version %d, want more than %d", c.Key, version, c.Old)
+	}
+	return version, err
+}
+
+func TestStatelessJobHasAVersionInAWrapper(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		b.restart("n1", recordingStore{b.store.Memory})
+		b.restart("n1", auditingStore{b.store.Memory, t})
 		b.runJobs(func(*accountTx) {})
 		b.enqueueEach(3, "job")
 		elapse(5 * time.Second)
 		b.wantBalance("sum", 3)
 		b.wantRecord("job", true)
+	})
+}
+
+func TestStatelessJobWithARequestID(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{KeepRequests: 5 * time.Minute}, func(t *testing.T, b *bank, s *faultyStore) {
+		b.runJobs(func(*accountTx) {})
+		send := func(key string) {
+			if err := deposit.EnqueueWithID(t.Context(), b.store, key, "event", 1); err != nil {
+				t.Fatal(err)
+			}
+			elapse(5 * time.Second)
+		}
+		s.failNext(loseReply)
+		send("job")
+		send("job")
+		b.restart("n1", s)
+		send("job")
+		elapse(time.Minute)
+		b.wantBalance("sum", 1)
+
+		elapse(4 * time.Minute) // an alarm has just erased the ID
+		b.wantActiveEntities(0)
+		if purged, _, err := b.store.Memory.Purge(t.Context(), "account", "", time.Second); purged != 1 || err != nil {
+			t.Errorf("Purge = %d, %v, want the job's record", purged, err)
+		}
+		send("job")
+		b.wantBalance("sum", 2)
 	})
 }
 

@@ -23,8 +23,7 @@ type TxStore interface {
 	Fetch(ctx context.Context, kind, key string) (Record, error)
 
 	// Commit applies all of c durably, or none of it, and returns the new version,
-	// which is greater than c.Old unless it honors c.OmitRecord. It does not modify or
-	// retain the slices of c.
+	// which is greater than c.Old. It does not modify or retain the slices of c.
 	//
 	// The error wraps [ErrConflict] if the key's version is not c.Old, or if a
 	// message in c.Consume is missing. Errors otherwise mean what they mean for Swap.
@@ -197,11 +196,6 @@ type Commit struct {
 	// Document is the new document, in JSON. If it is empty or null, the document is deleted. The
 	// store replaces U+0000 and invalid Unicode, which some databases reject, with U+FFFD.
 	Document []byte
-
-	// OmitRecord allows the store to change only the queue, and to return version 0. It must still
-	// check that the key has no record. A host sets it if a message has left nothing worth keeping.
-	// A store may always ignore it, and must if Old, State, SetAlarm or SetDocument is set.
-	OmitRecord bool
 
 	attachment
 }

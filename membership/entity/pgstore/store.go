@@ -43,7 +43,7 @@ type Config struct {
 	// [entity.CopyStore]. The default is false.
 	AllowReadOnly bool
 
-	// Logger receives the warnings about a missing index, and about messages that no host
+	// Logger receives the warnings about an outdated schema, and about messages that no host
 	// reads. The default is [slog.Default].
 	Logger *slog.Logger
 }

@@ -49,6 +49,9 @@ type Write struct {
 	// Requests lists the rows of [store.AttachRequests].
 	Requests []store.Request
 
+	// OmitRecord is the result of [OmitsRecord].
+	OmitRecord bool
+
 	// A SendFunc sets Version for a write that committed, Err for a write that failed,
 	// and neither for a conflict. It must honor OmitRecord, and then sets the version that the
 	// record would have had.
@@ -153,9 +156,9 @@ func (b *Batcher) Swap(ctx context.Context, kind, key string, old uint64, state 
 
 // Commit implements the method of [entity.TxStore].
 func (b *Batcher) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	c.OmitRecord = OmitsRecord(&c)
-	version, err := b.write(ctx, &Write{Commit: c, Requests: store.AttachedRequests(&c)})
-	if c.OmitRecord {
+	omit := OmitsRecord(&c)
+	version, err := b.write(ctx, &Write{Commit: c, Requests: store.AttachedRequests(&c), OmitRecord: omit})
+	if omit {
 		return 0, err
 	}
 	return version, err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 const (
@@ -118,9 +119,9 @@ func Check(c *entity.Commit) error {
 	return nil
 }
 
-// OmitsRecord reports whether a store may honor c.OmitRecord. A wrapper may have added to the host's commit.
+// OmitsRecord reports whether c changes only the queue; see [store.AllowOmission].
 func OmitsRecord(c *entity.Commit) bool {
-	return c.OmitRecord && c.Old == 0 && len(c.State) == 0 && !c.SetAlarm && !c.SetDocument
+	return store.OmissionAllowed(c) && c.Old == 0 && len(c.State) == 0 && !c.SetAlarm && !c.SetDocument
 }
 
 func isMessageID(id string) bool { return len(id) == 32 && IsHex(id) }

@@ -54,21 +54,6 @@ func NamesAfter(name []byte) NameRange {
 	return NameRange{First: append(slices.Clip(name), 0), Last: bytes.Repeat([]byte{0xff}, len(protocol.RequestID{}.Name))}
 }
 
-// An Attachment is the part of an entity.Commit that only the stores of this module receive. The commit embeds it
-// under an unexported alias, so it adds nothing to the API.
-type Attachment struct{ requests []Request }
-
-// A carrier is a pointer to an entity.Commit.
-type carrier interface{ attached() *Attachment }
-
-func (a *Attachment) attached() *Attachment { return a }
-
-// AttachRequests makes a commit also write rows of its key, as [RequestTable.Write] does.
-func AttachRequests(c carrier, rows []Request) { c.attached().requests = rows }
-
-// AttachedRequests returns the rows of [AttachRequests]. They are immutable.
-func AttachedRequests(c carrier) []Request { return c.attached().requests }
-
 // RequestTableOf returns the table of one of this module's stores, or nil. It passes through a wrapper that embeds
 // the store, whose keys may have rows from before it was wrapped.
 func RequestTableOf(s any) RequestTable {
