@@ -97,8 +97,10 @@ func checkMySQLSettings(t *testing.T, s *mysqlServer) {
 	refused("character_set_client", func(c *mysql.Config) { c.Collation = "latin1_swedish_ci" })
 	refused("selects no database", func(c *mysql.Config) { c.DBName = "" })
 	mysqlTable(t, admin, "unsafe")
+	execute(t, admin, `ALTER TABLE unsafe_requests ENGINE = MyISAM`)
+	refused("unsafe_requests: its ENGINE is MyISAM")
 	execute(t, admin, `ALTER TABLE unsafe_queue ENGINE = MyISAM`)
-	refused("ENGINE is MyISAM")
+	refused("unsafe_queue: its ENGINE is MyISAM")
 	execute(t, admin, `ALTER TABLE unsafe DROP deleted`)
 	refused("Unknown column 'deleted'")
 }

@@ -85,6 +85,11 @@ func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err := s.bind(ctx); err != nil {
 		return nil, fmt.Errorf("check tables: %w", err)
 	}
+	if s.schema.Current().Requests {
+		if err := s.checkEngine(ctx, requestsTable); err != nil {
+			return nil, fmt.Errorf("check table %s%s: %w", s.engine.config.Table, requestsTable.suffix, err)
+		}
+	}
 	return s, nil
 }
 

@@ -110,7 +110,12 @@ func (s *Store) create(ctx context.Context, t table) error {
 	if err != nil {
 		return err
 	}
-	name, err := s.storageEngine(ctx, db, t)
+	return s.checkEngine(ctx, t)
+}
+
+// checkEngine fails if an existing table has no transactions.
+func (s *Store) checkEngine(ctx context.Context, t table) error {
+	name, err := s.storageEngine(ctx, s.shards.all()[0].db, t)
 	if name != "" && name != "InnoDB" {
 		return fmt.Errorf("its ENGINE is %s, want InnoDB: commits would not be atomic", name)
 	}
