@@ -22,13 +22,14 @@ const (
 // A skew is the shape of an uneven load. Each also has a trickle of messages to idle keys on all hosts.
 type skew string
 
-var skews = []skew{hugeBacklogs, manyBacklogs, slowHost, stalledHost}
+var skews = []skew{hugeBacklogs, manyBacklogs, slowHost, stalledHost, fastThenSlow}
 
 const (
-	hugeBacklogs skew = "huge backlogs" // on fewer keys than there are slots
-	manyBacklogs skew = "many backlogs" // on more keys than there are slots
-	slowHost     skew = "slow host"     // its handlers take 20 times as long
-	stalledHost  skew = "stalled host"  // long jobs fill its slots, and hundreds of its keys wait
+	hugeBacklogs skew = "huge backlogs"  // on fewer keys than there are slots
+	manyBacklogs skew = "many backlogs"  // on more keys than there are slots
+	slowHost     skew = "slow host"      // its handlers take 20 times as long
+	stalledHost  skew = "stalled host"   // long jobs fill its slots, and hundreds of its keys wait
+	fastThenSlow skew = "fast then slow" // short jobs leave a reserve that is too large for the next ones
 )
 
 // Under uneven loads, the hosts stay close to an ideal scheduler, which has no latency, and gives the keys of
@@ -115,6 +116,14 @@ func (l *skewedLoad) run(shape skew) {
 		l.send("n1", l.slots, 1, 2*skewWindow)
 		elapse(time.Second)
 		l.send("n1", 600, 2, work)
+	case fastThenSlow:
+		l.send("n1", 1, 10, time.Duration(1+l.rand.IntN(5))*time.Millisecond)
+		elapse(time.Second)
+		l.send("n1", 25*l.slots, 2, work)
+		elapse(3 * time.Second)
+		if n := l.leasedRows(); n > 2*l.slots {
+			l.t.Errorf("n1 holds %d rows for %d slots", n, l.slots)
+		}
 	}
 	nodes := l.Nodes()
 	for _, n := range nodes[1:] {

@@ -26,6 +26,7 @@ type Load struct {
 	Rows, Bytes int
 	Keys        int           // that have rows
 	Running     int           // keys whose handlers run
+	Overdue     int           // those of them that have run for too long; see [Room.Overdue]
 	Waiting     int           // other keys whose handlers could start
 	Run         time.Duration // the estimated time of a handler, or 0 before the first
 }
@@ -47,6 +48,10 @@ func EstimateRun(old, took time.Duration) time.Duration {
 // can precede a run: the reads of scheduled and of ready rows, the lease, and the load of the state.
 func (r Room) Horizon() time.Duration { return max(minHorizon, 8*r.Latency) }
 
+// Overdue reports whether a handler has run for so long that the estimate does not apply to it. Its slot
+// then needs no reserve.
+func (r Room) Overdue(l Load, elapsed time.Duration) bool { return elapsed > max(r.Horizon(), 2*l.Run) }
+
 // FreeKeys returns the number of further keys for which the host may lease rows. It may be negative.
 func (r Room) FreeKeys(l Load) int {
 	free, _ := r.free(l)
@@ -67,7 +72,8 @@ func (r Room) free(l Load) (keys, reserve int) {
 	keys = r.MaxDeliveries - l.Keys
 	if r.Enforced {
 		if l.Run > 0 {
-			reserve = int(min(float64(r.MaxDeliveries)*float64(r.Horizon())/float64(l.Run), maxReserve))
+			slots := max(r.MaxDeliveries-l.Overdue, 0)
+			reserve = int(min(float64(slots)*float64(r.Horizon())/float64(l.Run), maxReserve))
 		}
 		places := min(r.MaxDeliveries, r.Capacity) + reserve
 		// A key that commits, or waits for a call to end, needs no slot. Their number has a limit too.

@@ -7,6 +7,23 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 )
 
+func TestOverdue(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		run, elapsed time.Duration
+		want         bool
+	}{
+		{ms, 100 * ms, false},
+		{ms, 101 * ms, true},
+		{200 * ms, 400 * ms, false},
+		{200 * ms, 401 * ms, true},
+	} {
+		if got := (policy.Room{}).Overdue(policy.Load{Run: tt.run}, tt.elapsed); got != tt.want {
+			t.Errorf("Overdue after %v of an estimated %v = %t, want %t", tt.elapsed, tt.run, got, tt.want)
+		}
+	}
+}
+
 func TestRoom(t *testing.T) {
 	const ms = time.Millisecond
 	free := policy.Room{Limits: policy.Limits{MaxDeliveries: 5000}, Capacity: 16_000}
@@ -28,6 +45,8 @@ func TestRoom(t *testing.T) {
 		{"short jobs have one", eight, policy.Load{Running: 8, Run: 50 * ms}, 16, true, 3},
 		{"which is refilled by halves", eight, policy.Load{Running: 8, Waiting: 9, Run: 50 * ms}, 7, false, 1},
 		{"and grows with the latency", distant, policy.Load{Running: 8, Run: 50 * ms}, 128, true, 17},
+		{"an overdue slot has none", eight, policy.Load{Running: 8, Overdue: 6, Run: 50 * ms}, 4, true, 3},
+		{"which can leave a surplus", eight, policy.Load{Running: 8, Overdue: 8, Waiting: 16, Run: 50 * ms}, -16, false, 1},
 		{"commits need no slot", eight, policy.Load{Keys: 8}, 8, true, 1},
 		{"unless they pile up", eight, policy.Load{Keys: 80}, 0, false, 1},
 		{"slow handlers do not lower a rate", paced, policy.Load{Keys: 1000, Running: 1000, Run: time.Minute}, 21, true, 1},

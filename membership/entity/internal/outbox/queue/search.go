@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
@@ -18,6 +19,10 @@ type Demand struct {
 
 	// Backlogged holds the keys that have got [KeyFull], each with whether it is still full.
 	Backlogged map[string]bool
+
+	// Returned holds the headers of the rows that the host has given back for lack of room since the last
+	// call. They are offered before all others: the search has passed them, and they could lose every lap.
+	Returned []store.Row
 
 	// Offer receives the decoded header of each row that is due, in the order of their turns.
 	Offer func(store.Row) Verdict
@@ -69,9 +74,10 @@ type search struct {
 	finder   finder
 	share    *Share // for which finder was made
 	byArcs   bool
-	watch    *watch    // set while the poller stands in for finder
-	upcoming time.Time // of the last Progress
-	retryAt  time.Time // after an error
+	returned []store.Row // that finder has passed, in the order of their turns
+	watch    *watch      // set while the poller stands in for finder
+	upcoming time.Time   // of the last Progress
+	retryAt  time.Time   // after an error
 }
 
 // Start begins the queue's work in the background, until life ends. It calls wake if [Queue.Next] is needed
@@ -91,7 +97,13 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	if q.checked.Load() == nil {
 		_ = q.checkSchema(life) // the read reports a store that fails
 	}
+	if len(d.Returned) > 0 {
+		s.returned = slices.Concat(d.Returned, s.returned)
+	}
 	q.chooseFinder(d)
+	if s.offerReturned(d) {
+		d.Limit = 0 // the finder keeps its place, as at a full host
+	}
 
 	polled := false
 	if s.watch != nil {
@@ -117,6 +129,21 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		s.poller.watch(s.watch)
 	}
 	return p, nil
+}
+
+// offerReturned offers the returned rows, and reports whether they need the host's room.
+func (s *search) offerReturned(d Demand) bool {
+	taken := 0
+	for len(s.returned) > 0 && taken < d.Limit {
+		switch d.Offer(s.returned[0]) {
+		case HostFull:
+			return true
+		case Taken:
+			taken++
+		}
+		s.returned = s.returned[1:]
+	}
+	return taken+len(s.returned) > 0
 }
 
 // Suspend ends the polls until the next call of [Queue.Next], which starts from scratch. The same
@@ -156,6 +183,7 @@ func (q *Queue) chooseFinder(d Demand) {
 	q.unwatch()
 	s.share = d.Share
 	s.byArcs = byArcs
+	s.returned = nil // a new finder has passed no row
 	switch {
 	case byArcs:
 		s.finder = newRound(q.config.Kind, q.table, d.Share.arcs())

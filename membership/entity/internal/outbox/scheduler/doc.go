@@ -32,8 +32,9 @@
 // and a drain reach every message that has not started.
 //
 // A host has records for its free slots, plus a reserve of about 100 ms of work; see policy.Room. Long jobs
-// thus have no reserve, except for the one that short jobs have left: it stays leased until it has run.
-// At a limit, keys take turns in the order in which package queue offers them.
+// thus have no reserve. At a limit, keys take turns in the order in which package queue offers them. If long
+// jobs follow short ones, the reserve returns to the table after about two seconds, except for the next row
+// to run. The queue offers those rows first, so they keep their turns.
 //
 // After its commit, a sender passes each message to the owner in a notice, and forgets it. The row is due
 // only two seconds later. Until then the owner may run the message without a lease, unless stored rows wait

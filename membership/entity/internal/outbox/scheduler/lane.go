@@ -61,6 +61,7 @@ type lane struct {
 	window   policy.Window
 	run      time.Duration // the estimated time of a handler, or 0
 	stalled  bool          // its entity is busy with something else, so it needs no slot
+	overdue  bool          // its running handler has far exceeded the estimate
 	used     bool          // since the last inspection
 }
 
@@ -83,6 +84,9 @@ func (l *lane) addTo(load *policy.Load, sign int) {
 	switch {
 	case l.count[running] > 0:
 		load.Running += sign
+		if l.overdue {
+			load.Overdue += sign
+		}
 	case l.pending() > 0 && !l.stalled:
 		load.Waiting += sign
 	}
@@ -166,6 +170,9 @@ func (s *Scheduler) advanceLocked(r *record, to stage) {
 		l.count[r.stage]--
 		l.count[to]++
 		l.stalled = false
+		if to == running {
+			l.overdue = false
+		}
 	})
 	r.stage = to
 	r.since = time.Now()

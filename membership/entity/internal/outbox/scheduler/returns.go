@@ -28,6 +28,8 @@ type ending struct {
 	mark    int
 	cause   string // the new last error, if any
 
+	keepsTurn bool // the row is offered again before any other
+
 	queued  time.Time
 	sending bool // its change is in flight
 	skipped bool // the store has not applied that once
@@ -101,7 +103,7 @@ func (s *Scheduler) flushReturns() error {
 				s.config.Reporter.LogParked(&row.Message, e.cause)
 			}
 		}
-		s.returned(batch, applied, err)
+		s.returned(batch, applied, keptTurns(batch, rows), err)
 		if err != nil || s.config.Life.Err() == nil { // renewals must get their turn
 			return err
 		}
@@ -128,11 +130,12 @@ func (s *Scheduler) nextReturns() (batch map[string]*ending, changes []store.Cha
 }
 
 // returned records the result of a statement, and tells the hosts that take the rows next.
-func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, err error) {
+func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, turns []store.Row, err error) {
 	p := s.router.Placement()
 	defer s.config.Schedule.Wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.surplus = append(turns, s.surplus...)
 	for id, e := range batch {
 		e.sending = false
 		switch {

@@ -60,6 +60,7 @@ type Scheduler struct {
 	load      policy.Load
 	inbox     inbox
 	returns   map[string]*ending // by ID
+	surplus   []store.Row        // for queue.Demand.Returned
 	hints     queue.Hints
 	contended bool // see queue.Progress
 	starved   bool // the search waits for room

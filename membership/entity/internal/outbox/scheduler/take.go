@@ -171,6 +171,7 @@ func (s *Scheduler) demand() queue.Demand {
 	}
 	d := queue.Demand{Share: s.share, Hints: s.hints, Backlogged: make(map[string]bool, len(s.behind))}
 	s.hints = queue.Hints{}
+	d.Returned, s.surplus = s.surplus, nil
 	refills := 0
 	for key, l := range s.behind {
 		full := s.fullLocked(l)

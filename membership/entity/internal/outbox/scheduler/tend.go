@@ -67,13 +67,18 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	defer s.mu.Unlock()
 	s.misses.prune(now)
 	heads := s.headsLocked()
-	if s.config.Queue.HasLeases() { // a claim cannot be returned
-		s.trimLocked(heads, now)
-	}
+	room := s.room()
 	for l, head := range heads {
 		if head.stage <= sent && !l.stalled && now.Sub(head.since) >= tendInterval {
 			s.updateLocked(l, func() { l.stalled = true })
 		}
+		if head.stage == running && !l.overdue && room.Overdue(s.load, now.Sub(head.since)) {
+			s.updateLocked(l, func() { l.overdue = true })
+		}
+	}
+	if s.config.Queue.HasLeases() { // a claim cannot be returned
+		s.trimLocked(heads, now)
+		s.releaseSurplusLocked(heads, now)
 	}
 	maps.DeleteFunc(s.lanes, func(key string, l *lane) bool {
 		unused := l.rows() == 0 && !l.used
@@ -109,10 +114,13 @@ func (s *Scheduler) headsLocked() map[*lane]*record {
 	return heads
 }
 
+// leasedWait returns the wait after which a leased row no longer counts as about to run.
+func (s *Scheduler) leasedWait() time.Duration { return max(maxWait, 4*s.room().Horizon()) }
+
 // trimLocked releases the messages that have waited too long behind others of their key. They would keep
 // the key's slot from other keys, and count as suspects after a crash.
 func (s *Scheduler) trimLocked(heads map[*lane]*record, now time.Time) {
-	leasedWait := max(maxWait, 4*s.room().Horizon())
+	leasedWait := s.leasedWait()
 	s.releaseWaitingLocked(func(r *record) bool {
 		waited, head := now.Sub(r.added), heads[r.lane]
 		if r == head || r.IsAlarm() || waited < maxWait || r.leased() && waited < leasedWait {
