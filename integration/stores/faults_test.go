@@ -134,6 +134,8 @@ func (f *faultyStore) write(ctx context.Context, write func(context.Context) (ui
 type faultyTxStore struct {
 	*faultyStore
 	tx fullStore
+
+	written *sync.Map // if not nil, it collects the keys of commits
 }
 
 func (f faultyTxStore) link(kind string) entity.Store {
@@ -162,6 +164,9 @@ func (f faultyTxStore) Fetch(ctx context.Context, kind, key string) (r entity.Re
 func (f faultyTxStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
 	if c.Kind != kindName {
 		return f.tx.Commit(ctx, c)
+	}
+	if f.written != nil {
+		f.written.Store(c.Key, nil)
 	}
 	c.State, c.Meta, c.Send, c.Consume = bytes.Clone(c.State), bytes.Clone(c.Meta), slices.Clone(c.Send), slices.Clone(c.Consume)
 	if c.SetDocument {

@@ -69,7 +69,8 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 			"answered-transfer": 60, "alarms": 15, "duplicate-claims": 3, "repeated-replies": 20, "document-writes": 200,
 			"stateless-jobs":         20,
 			"committed-transactions": 10, "rolled-back-transactions": 4, "open-transactions": 2, "natively-changed-rows": 10, "bulk-enqueues": 5,
-			"repeated-enqueues": 5, "requests-found-in-table": 3,
+			"jobs-without-record": 5,
+			"repeated-enqueues":   5, "requests-found-in-table": 3,
 		})
 	}
 	if !claims {

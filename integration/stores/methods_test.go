@@ -226,9 +226,13 @@ func (w *workload) audit(t *testing.T) error {
 	return errors.Join(w.auditTransfers(accounts), w.auditJobs(t.Context()), w.auditDocuments(t.Context(), accounts))
 }
 
-// auditJobs checks that forwarding has left no record.
+// auditJobs checks that forwarding has left no record. Only a wrapped store gets one for every commit.
 func (w *workload) auditJobs(ctx context.Context) error {
 	for id := 0; id < len(w.ledger.outcomes); id += 3 {
+		if _, wrapped := w.wrapped.Load(jobKey(id)); wrapped {
+			continue
+		}
+		w.counts.add("jobs-without-record", 1)
 		r, err := w.store.(fullStore).Fetch(ctx, kindName, jobKey(id))
 		if err != nil || r.Version > 0 {
 			return fmt.Errorf("key %s has version %d and error %v, want no record", jobKey(id), r.Version, err)

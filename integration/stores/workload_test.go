@@ -44,6 +44,7 @@ type workload struct {
 	ledger   ledger
 	finished atomic.Bool // ends the clients
 	refusals sync.Map    // the reply of each refused operation, by ID
+	wrapped  sync.Map    // the keys that a host has written through the adapter
 	nodes    sync.Map    // the latest node with each ID
 	running  sync.WaitGroup
 	starts   uint64
@@ -127,7 +128,7 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 	var host *entity.Host
 	var err error
 	if w.methods {
-		store := w.queuePath(node.ID(), faultyTxStore{store, w.store.(fullStore)})
+		store := w.queuePath(node.ID(), faultyTxStore{faultyStore: store, tx: w.store.(fullStore)})
 		host, err = entity.Start(ctx, node, entity.Kind[account]{Name: kindName, Handlers: w.handlers(), Document: summarize, Store: store})
 	} else {
 		host, err = entity.Start(ctx, node, entity.Kind[string]{Name: kindName, Init: w.init, Store: store})
@@ -156,10 +157,11 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 // leases and with claims. Those could hide a row that the native path has stranded, so half of the seeds have
 // none, unless a real database needs the claims; see [faultyTxStore.Claim].
 func (w *workload) queuePath(host string, claims faultyTxStore) entity.Store {
-	switch {
-	case host <= "n2" || w.onlyNative():
+	if host <= "n2" || w.onlyNative() {
 		return nativeStore{faultyLeaseStore{claims}}
-	case host == "n3":
+	}
+	claims.written = &w.wrapped
+	if host == "n3" {
 		return faultyLeaseStore{claims}
 	}
 	return claims
