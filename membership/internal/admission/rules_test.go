@@ -359,6 +359,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		name            string
 		e, theirs, want *placement.Entry
 	}{
+		{"no entry", nil, admitted, nil},
 		{"outdated", admitted, admitted, nil},
 		{"unaffected", superseding, nil, superseding},
 		{"from unrelated rings", placement.Merge(unrelated, admitted), nil, unrelated},

@@ -33,7 +33,7 @@ func (f *Facts) merelyMerged(in Invitation) bool {
 // with an outdated one, that is the operations of the unaffected authors, and the joins and exits
 // that the missed collections cannot have outdated.
 func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *placement.Entry {
-	if len(unaffected) == 0 {
+	if e == nil || len(unaffected) == 0 {
 		return nil
 	}
 	horizon := f.horizon(in, unaffected)
