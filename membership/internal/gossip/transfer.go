@@ -59,7 +59,9 @@ func (g *Gossip) tickLoad(now time.Time, out *effect.Output) {
 	linked := func(p *mesh.Peer) bool { return p.Member() && !g.absent.Has(p.ID) }
 	p := g.mesh.Peer(g.load.from)
 	if !linked(p) {
-		p = g.mesh.Pick(linked)
+		// A peer without an entry is in another epoch, so it ignores the request. It may also be waiting
+		// for this load to end; see [mesh.Mesh.InEpoch].
+		p = g.mesh.Pick(func(p *mesh.Peer) bool { return linked(p) && g.replica.Entry(p.ID) != nil })
 	}
 	if p == nil {
 		if g.absent.Has(g.load.from) || !g.replica.Present(g.load.from) || g.mesh.Foreign(g.load.from) {
