@@ -161,7 +161,9 @@ func (m *Mesh) sides(other string, counts func(*Peer) bool) (most, least message
 		case id == m.replica.ID:
 			most.Add(id)
 			least.Add(id)
-		case id == other, !known, r.Status >= liveness.Down, m.Foreign(id):
+		case id == other, !known, r.Status >= liveness.Down:
+		case m.Foreign(id) && (p == nil || !m.replica.Ring.SharesID(p.ring)):
+			// A merge with the member's ring outdates that finding.
 		case p == nil:
 			most.Add(id)
 		case p.trust != forked, m.crossed(p):
