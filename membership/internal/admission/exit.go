@@ -39,6 +39,26 @@ func (f *Facts) Exit(from string, exit *placement.Entry, exitEpoch uint64) (v Ve
 	return rule("exit", Merge)
 }
 
+// ExitPart returns the part of a reported exit that a member merges. In another epoch, the operations that
+// have lost against the exit may be ones whose tombstones are gone. They are omitted, unless the exit needs them.
+func (f *Facts) ExitPart(exit *placement.Entry, exitEpoch uint64) *placement.Entry {
+	tombs := make(map[string]bool)
+	for dot, op := range exit.Ops() {
+		if op.Kind == placement.Tomb {
+			tombs[dot.Actor] = true
+		}
+	}
+	wroteTomb := func(actor string) bool { return tombs[actor] }
+	if exitEpoch == f.Ring.Epoch || len(tombs) == 0 || !exit.Separable(wroteTomb) {
+		return exit
+	}
+	part := exit.Only(wroteTomb)
+	if placement.Merge(f.Entry(exit.Key()), part).Present(f.Policy) {
+		return exit
+	}
+	return part
+}
+
 // NotMember decides whether a node considers a member's claim that it is out.
 func (f *Facts) NotMember(from string, m *message.NotMember) (v Verdict) {
 	defer f.Observer.Note("NotMember", &v)

@@ -378,7 +378,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 	}
 }
 
-func TestSalvagedKeepsJoinsAndExitsAfterTheHorizon(t *testing.T) {
+func TestSalvagedKeepsOperationsAfterTheHorizon(t *testing.T) {
 	// collect makes the sender's ring delete an eviction of third.
 	collect := func(s *scene) {
 		e := s.table["third"]
@@ -397,6 +397,9 @@ func TestSalvagedKeepsJoinsAndExitsAfterTheHorizon(t *testing.T) {
 		{"a join", func(s *scene) {}, true},
 		{"other tombstones were collected since", collectAgain, true},
 		{"a leave", func(s *scene) { s.table["third"] = s.op(s.table["third"], "third", left, "third") }, true},
+		{"an insertion", func(s *scene) { s.decide("third", inserted) }, true},
+		{"an update", func(s *scene) { s.decide("third", placement.Updated) }, true},
+		{"a removal", func(s *scene) { s.decide("third", placement.Removed) }, false},
 		{"an eviction by this side", func(s *scene) { s.decide("third", evicted) }, false},
 		{"the last collection has outdated it", collect, false},
 		{"an earlier one has", func(s *scene) { collect(s); collectAgain(s) }, false},
@@ -416,6 +419,35 @@ func TestSalvagedKeepsJoinsAndExitsAfterTheHorizon(t *testing.T) {
 		tt.change(s)
 		if got := s.Salvaged(s.in, admission.Homes{2}, s.table["third"]) != nil; got != tt.want {
 			t.Errorf("%s: kept = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestExitPart(t *testing.T) {
+	s := newScene()
+	s.ownEpoch(epoch(2))
+	leave := placement.Op{Reason: left, By: "you"}
+	joined := s.table["you"]
+	tomb := s.write(joined, "you", leave.Superseding(joined))
+	outdated := s.op(nil, "you", placement.Met, "you")
+	exit := placement.Merge(tomb, outdated)
+	unrecorded := placement.Merge(s.write(joined, "you", leave), outdated)
+	insertion := s.op(nil, "you", inserted, "me")
+	rejoined := placement.Merge(tomb, s.op(insertion, "you", placement.Met, "you"))
+	tests := []struct {
+		name                string
+		collections         uint64
+		listing, exit, want *placement.Entry
+	}{
+		{"the same epoch", 2, joined, exit, exit},
+		{"another epoch", 1, joined, exit, tomb},
+		{"an earlier release", 1, joined, unrecorded, unrecorded},
+		{"only the join supersedes the listing", 1, insertion, rejoined, rejoined},
+	}
+	for _, tt := range tests {
+		s.table["you"] = tt.listing
+		if got := s.ExitPart(tt.exit, epoch(tt.collections).ID); got.Hash() != tt.want.Hash() {
+			t.Errorf("%s: got %d operations, want %d", tt.name, got.Len(), tt.want.Len())
 		}
 	}
 }

@@ -30,8 +30,8 @@ func (f *Facts) merelyMerged(in Invitation) bool {
 }
 
 // Salvaged returns what a node keeps of an entry when it drops its tables, or nil. If its ring has merged
-// with an outdated one, that is the operations of the unaffected authors, and the joins and exits
-// that the missed collections cannot have outdated.
+// with an outdated one, that is the operations of the unaffected authors, and any other that
+// the missed collections cannot have outdated, except removals and evictions of other nodes.
 func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *placement.Entry {
 	if e == nil || len(unaffected) == 0 {
 		return nil
@@ -40,9 +40,9 @@ func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *p
 	deleted := in.Epoch.Tomb(e.Key()).Context()
 	recent := make(map[string]bool)
 	for dot, op := range e.Ops() {
-		// Any other operation may be a decision of the losing side of a fork, which does not count.
-		joinOrExit := op.By == e.Key() && (op.Reason == placement.Met || op.Reason == placement.Left || op.Reason == placement.Evicted)
-		recent[dot.Actor] = joinOrExit && op.At > horizon && !deleted.Covers(dot)
+		// The losing side of a fork must not put out a member of the winning side.
+		expels := op.Reason == placement.Removed || op.Kind == placement.Tomb && op.By != e.Key()
+		recent[dot.Actor] = !expels && op.At > horizon && !deleted.Covers(dot)
 	}
 	return f.separate(in, func(actor string) bool { return unaffected.Has(actor) || recent[actor] }, e)
 }

@@ -18,8 +18,8 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 		return
 	}
 	n.mesh.Identify(from, false)
-	if n.facts(now).Exit(from, m.Self, m.Ring.Epoch).Action == admission.Merge {
-		n.take(now, m.Self, m.Pass, from, out)
+	if f := n.facts(now); f.Exit(from, m.Self, m.Ring.Epoch).Action == admission.Merge {
+		n.take(now, f.ExitPart(m.Self, m.Ring.Epoch), m.Pass, from, out)
 	}
 	// The sender may still be a member by an operation that it has not seen. If so, tell it.
 	n.mesh.WelcomeIfListed(from, out)

@@ -27,7 +27,7 @@ func (w *world) receive(e envelope) {
 		w.handleWelcome(e, false)
 	case farewell:
 		if n.ringIDs&e.ringIDs != 0 && w.factsOf(e.to).Exit(keyName(e.from), w.entries[e.entry], w.epochID(e.epoch)).Action == admission.Merge {
-			w.take(e.to, e.entry)
+			w.take(e.to, w.entry(w.factsOf(e.to).ExitPart(w.entries[e.entry], w.epochID(e.epoch))))
 		}
 	}
 	if n.ringIDs&^ringsBefore != 0 && n.past != 0 {
