@@ -77,6 +77,12 @@ func TestForkRegressions(t *testing.T) {
 		"a late Welcome makes the side reload after two joins":  612508214464,
 		"a node enters a side by a merge, and broadcasts":       612508216778,
 		"a node has merged the evictions of both sides":         612508208198,
+		"an exit carries a join that was collected":             999697670669,
+		"the same, after a reload":                              999697676559,
+		"a third ring has merged an update of the losing side":  999697672375,
+		"it has merged an insertion":                            999697673360,
+		"a loading node is linked only to an earlier epoch":     999697676478,
+		"a member of the side was foreign until a merge":        999697683453,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

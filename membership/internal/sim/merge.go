@@ -118,6 +118,7 @@ func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
 		opposesSender := r.forked(sender, member) && len(r.expulsions(yielder, member)) == 0
 		if opposesSender || r.views[o.Index].placed == v.placed {
 			side[o.Node] = true
+			r.world.Logf("          h%d %s, in epoch %s, is on the side of %s", o.Index, o.Node, sayEpoch(member.epoch), h.Node)
 		}
 	}
 	if side[h.Node] = true; len(side) > int(m.Side.Live) {
