@@ -177,10 +177,14 @@ func (w *world) links(i uint8) (to uint8) {
 	return to
 }
 
+// recordsExplored limits the operations of a state with several epochs from which the search continues.
+// The rest of recordsMax is for those that the nodes write until they are quiescent.
+const recordsExplored = 11
+
 // steps appends the steps that are possible in the current state.
 func (w *world) steps(dst []Step) []Step {
 	s := w.s
-	if len(w.epochs) > 1 && s.nrecords > recordsMax-5 {
+	if len(w.epochs) > 1 && s.nrecords > recordsExplored {
 		return dst // repeated messages of two epochs can make a node rejoin any number of times
 	}
 	for _, id := range s.views[:s.nviews] {

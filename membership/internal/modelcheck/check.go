@@ -27,7 +27,7 @@ func (w *world) remembers(m *memory, id rid) bool {
 }
 
 // knows returns the operations that a member has seen, as a bitmap.
-func (w *world) knows(m *memory) (bits uint16) {
+func (w *world) knows(m *memory) (bits uint32) {
 	for at, id := range w.s.records[:w.s.nrecords] {
 		if w.covers(m.table[w.records[id].key], id) {
 			bits |= 1 << at

@@ -9,7 +9,7 @@ const (
 	nodes       = 3
 	keys        = 5 // the nodes, and two ids that no node has
 	ringsMax    = 16
-	recordsMax  = 16
+	recordsMax  = 32
 	messagesMax = 96
 	viewsMax    = 96
 )
@@ -38,7 +38,7 @@ type node struct {
 	asks    uint8  // nodes with which it has a pending meeting, as bits
 	fresh   uint16 // the ID of the ring that a meeting would found
 	leaving bool
-	heard   uint16 // operations that it has seen as a member, as bits
+	heard   uint32 // operations that it has seen as a member, as bits
 
 	restored   bool   // it has lost its disk, or the latest state on it, or entered a past epoch
 	unshared   uint8  // keys whose last change no other node can have merged, as bits
@@ -59,7 +59,7 @@ type state struct {
 
 	nrecords, nmessages, nviews uint8
 
-	lost     uint16 // operations whose loss is permitted, as bits
+	lost     uint32 // operations whose loss is permitted, as bits
 	records  [recordsMax]rid
 	messages [messagesMax]mid
 	views    [viewsMax]vid
@@ -122,11 +122,11 @@ func (s *state) append(dst []byte) []byte {
 	for i := range s.node {
 		n := &s.node[i]
 		dst = n.disk.append(n.memory.append(dst))
-		dst = binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint16(dst, n.heard), n.fresh)
+		dst = binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint32(dst, n.heard), n.fresh)
 		dst = append(dst, n.count, n.home, n.asks, bit(n.leaving), bit(n.restored), n.unshared)
 	}
 	dst = append(dst, s.ops, s.falls, s.saves, s.rings, s.nrecords, s.nmessages, s.nviews)
-	dst = binary.LittleEndian.AppendUint16(dst, s.lost)
+	dst = binary.LittleEndian.AppendUint32(dst, s.lost)
 	for _, a := range s.adoptions {
 		for _, v := range [...]uint16{a.ringIDs, a.from, a.to} {
 			dst = binary.LittleEndian.AppendUint16(dst, v)
@@ -155,6 +155,12 @@ func (r *reader) short() uint16 {
 	return v
 }
 
+func (r *reader) long() uint32 {
+	v := binary.LittleEndian.Uint32(*r)
+	*r = (*r)[4:]
+	return v
+}
+
 func (r *reader) memory(m *memory) {
 	for k := range m.table {
 		m.table[k] = r.short()
@@ -168,13 +174,13 @@ func (r *reader) state(s *state) {
 		n := &s.node[i]
 		r.memory(&n.memory)
 		r.memory(&n.disk)
-		n.heard, n.fresh = r.short(), r.short()
+		n.heard, n.fresh = r.long(), r.short()
 		n.count, n.home, n.asks, n.leaving = r.byte(), r.byte(), r.byte(), r.byte() == 1
 		n.restored, n.unshared = r.byte() == 1, r.byte()
 	}
 	s.ops, s.falls, s.saves, s.rings = r.byte(), r.byte(), r.byte(), r.byte()
 	s.nrecords, s.nmessages, s.nviews = r.byte(), r.byte(), r.byte()
-	s.lost = r.short()
+	s.lost = r.long()
 	for i := range s.adoptions {
 		s.adoptions[i] = adoption{r.short(), r.short(), r.short()}
 	}
@@ -211,7 +217,7 @@ func (s *state) addRecord(r rid) {
 }
 
 // widen inserts a zero bit at the given position.
-func widen(bits uint16, at int) uint16 {
-	low := uint16(1)<<at - 1
+func widen(bits uint32, at int) uint32 {
+	low := uint32(1)<<at - 1
 	return bits&low | bits&^low<<1
 }
