@@ -238,6 +238,7 @@ func (w *world) discard(e envelope, carried table, excused bool) bool {
 	}
 	before := *n
 	w.reset(e.to)
+	w.knownIDs = 0 // as in core, the node gains its ring IDs again, and then applies its exit
 	n.past, n.pastEpoch, n.left, n.asks, n.epoch = before.past, before.pastEpoch, before.left, before.asks, e.epoch
 	return true
 }

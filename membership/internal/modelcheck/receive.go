@@ -9,7 +9,8 @@ import (
 // receive delivers a message.
 func (w *world) receive(e envelope) {
 	n := &w.s.node[e.to]
-	alone, epochBefore, ringsBefore := w.alone(e.to), n.epoch, n.ringIDs
+	alone, epochBefore := w.alone(e.to), n.epoch
+	w.knownIDs = n.ringIDs
 	w.senderIDs, w.senderOwn = e.ringIDs, e.self
 	switch e.kind {
 	case gossip:
@@ -30,7 +31,7 @@ func (w *world) receive(e envelope) {
 			w.take(e.to, w.entry(w.factsOf(e.to).ExitPart(w.entries[e.entry], w.epochID(e.epoch))))
 		}
 	}
-	if n.ringIDs&^ringsBefore != 0 && n.past != 0 {
+	if n.ringIDs&^w.knownIDs != 0 && n.past != 0 {
 		w.mergeExit(e.to)
 	}
 	w.deliverCarried(e.to)

@@ -16,6 +16,7 @@ type world struct {
 	s         *state
 	changed   bool
 	senderIDs uint16     // the ring IDs of the message being delivered
+	knownIDs  uint16     // those that its receiver had before, and has not discarded since
 	senderOwn eid        // its sender's own entry
 	fault     string     // the first violation found
 	calm      bool       // messages are delivered immediately
