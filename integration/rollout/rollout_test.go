@@ -76,7 +76,7 @@ func deliverStuckMessage(f *fleet) {
 	totals.record(f, "original", "tea", 450)
 	f.deploy("hasty")
 	f.operate(0, "entity resume sales", 0, "")
-	f.operate(0, "check", 6, "kind sales has at least 1 message")
+	f.operate(0, "check", 6, "kind sales: the receiver's release cannot handle at least 1 message")
 	f.operate(0, "entity queue sales", 0, "Price")
 	f.deploy("repair")
 	totals.verify(f)
