@@ -43,6 +43,7 @@ func (b swapBackend) Scan(ctx context.Context, visit protocol.Visitor) error {
 	return scanStore(ctx, b.store, b.kind, visit)
 }
 
+//lint:ignore U1000 Commit embeds it under this unexported name.
 type attachment = store.Attachment
 
 // A txBackend keeps the records of a kind with handlers.

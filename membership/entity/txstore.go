@@ -197,6 +197,7 @@ type Commit struct {
 	// store replaces U+0000 and invalid Unicode, which some databases reject, with U+FFFD.
 	Document []byte
 
+	//lint:ignore U1000 Package store reaches it through a promoted, unexported method.
 	attachment
 }
 

@@ -11,7 +11,7 @@ import (
 // memoryRequests implements [store.RequestTable].
 type memoryRequests struct{ *Memory }
 
-func (t memoryTable) Requests() store.RequestTable { return memoryRequests{t.Memory} }
+func (t memoryTable) Requests() store.RequestTable { return memoryRequests(t) }
 
 func (memoryRequests) Exists() bool { return true }
 
