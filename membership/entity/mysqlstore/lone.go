@@ -11,7 +11,8 @@ import (
 )
 
 // streakGap is the longest pause between lone writes at which their cost limits a caller.
-const streakGap = 5 * time.Millisecond
+// It spans many writes, because a caller spreads its keys over the hosts.
+const streakGap = 20 * time.Millisecond
 
 // sendLone tries to write existing states with one statement outside a transaction, which saves four
 // round trips. It reports whether that has settled the writes. Otherwise it has had no effect.
