@@ -223,7 +223,7 @@ func (s *faultyStore) AroundQueue(ctx context.Context, method string, run func(c
 		op.name = opChange
 	case "ReadRequests":
 		op.name = opReadRequests
-	case "WriteRequests", "ExpireRequests":
+	case "WriteRequests", "EraseRequests", "ExpireRequests":
 		op.name = opChangeRequests
 	case "Measure":
 		op.name = opMeasure

@@ -203,6 +203,33 @@ func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 	}
 }
 
+// The statement of an erasure can reach the database after the key has moved, and has reused an expired ID.
+func TestLateErasureSparesAReusedRequestID(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 10 * time.Second}, func(t *testing.T, b *bank) {
+		b.depositMany("k", 1, 16)
+		elapse(11 * time.Second)
+		late := make(chan func() error, 1)
+		b.reopen(b.store.link().around(func(_ context.Context, op storeOp, run func() error) error {
+			if op.name != opChangeRequests {
+				return run()
+			}
+			late <- run
+			return errCut
+		}))
+		if _, err := b.localAdmin().Erase(t.Context(), "account", "k"); err == nil {
+			t.Fatal("Erase has succeeded without its statement")
+		}
+
+		b.reopen(b.store)
+		for n := 1; n <= 16; n++ {
+			b.depositWithID("n1", "k", strconv.Itoa(n), 1, 16+n, nil)
+		}
+		_ = (<-late)() // it takes effect, although its context has ended
+		b.depositWithID("n1", "k", "1", 1, 17, nil)
+		b.wantBalance("k", 32)
+	})
+}
+
 func TestCopyStoreKeepsRequestRows(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		large := make([]byte, 900<<10)

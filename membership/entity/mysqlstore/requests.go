@@ -48,6 +48,19 @@ func (t shardedRequests) Write(ctx context.Context, kind, key string, rows []sto
 	return wrap("write request IDs", err)
 }
 
+func (t shardedRequests) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
+	const statement = `UPDATE {requests} FORCE INDEX (PRIMARY) SET result = LEFT(result, 1)
+		WHERE home = ? AND name BETWEEN ? AND ? AND moved <= ? AND LENGTH(result) > ?`
+	sh, err := t.shards.route(kind, key)
+	if err != nil {
+		return wrap("erase replies", err)
+	}
+	_, err = change(ctx, sh, func(c conn) (int, error) {
+		return c.exec(statement, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+	})
+	return wrap("erase replies", err)
+}
+
 func (t shardedRequests) Expire(ctx context.Context, before store.AlarmTime) (deleted int, _ error) {
 	counts, err := askAll(ctx, t.shards, func(ctx context.Context, sh *shard) (int, error) {
 		// A search that took locks could lock the gaps into which commits insert.

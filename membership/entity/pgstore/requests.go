@@ -15,7 +15,7 @@ type requestTable struct{ *TxStore }
 func (t queueTable) Requests() store.RequestTable { return requestTable(t) }
 
 // requestStatements holds the SQL of a [requestTable].
-type requestStatements struct{ readRequests, writeRequests, expireRequests string }
+type requestStatements struct{ readRequests, writeRequests, eraseRequests, expireRequests string }
 
 func newRequestStatements(fill func(string) string) requestStatements {
 	return requestStatements{
@@ -25,6 +25,9 @@ func newRequestStatements(fill func(string) string) requestStatements {
 				WHERE home = $1::bytea AND name BETWEEN $2::bytea AND $3::bytea AND {replan} ORDER BY name LIMIT (SELECT $4::int))
 			UNION ALL SELECT NULL, NULL, 0, 0, NULL, true WHERE pg_is_in_recovery()`),
 		writeRequests: fill(insertRequests("$1", "true")),
+		eraseRequests: fill(`UPDATE {requests} SET result = substr(result, 1, 1)
+			WHERE home = $1::bytea AND name BETWEEN $2::bytea AND $3::bytea AND moved <= $4::bigint AND length(result) > $5::int
+			AND {bounded} AND {replan}`),
 		expireRequests: fill(`DELETE FROM {requests} WHERE ctid = ANY (ARRAY(
 				SELECT ctid FROM {requests} WHERE expires < $1::bigint ORDER BY expires LIMIT $2::int FOR UPDATE SKIP LOCKED
 			)) AND {replan}`),
@@ -68,6 +71,11 @@ func (t requestTable) Write(ctx context.Context, kind, key string, rows []store.
 	list.addRequests(storage.RowID(kind, key), rows)
 	_, err := t.pool.Exec(ctx, t.sql.writeRequests, list.arg())
 	return wrap("write request IDs", err)
+}
+
+func (t requestTable) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
+	_, err := t.pool.Exec(ctx, t.sql.eraseRequests, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+	return wrap("erase replies", err)
 }
 
 func (t requestTable) Expire(ctx context.Context, before store.AlarmTime) (int, error) {

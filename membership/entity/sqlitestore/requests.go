@@ -14,12 +14,14 @@ type requestTable struct{ *Store }
 func (t queueTable) Requests() store.RequestTable { return requestTable(t) }
 
 // requestStatements holds the SQL of a [requestTable].
-type requestStatements struct{ readRequests, writeRequest, expireRequests string }
+type requestStatements struct{ readRequests, writeRequest, eraseRequests, expireRequests string }
 
 func newRequestStatements(fill func(string) string) requestStatements {
 	return requestStatements{
 		readRequests: fill(`SELECT name, content, moved, expires, substr(result, 1, ?5) FROM {requests}
 			WHERE home = ?1 AND name BETWEEN ?2 AND ?3 ORDER BY name LIMIT ?4`),
+		eraseRequests: fill(`UPDATE {requests} SET result = substr(result, 1, 1)
+			WHERE home = ?1 AND name BETWEEN ?2 AND ?3 AND moved <= ?4 AND length(result) > ?5`),
 		writeRequest:   fill(`REPLACE INTO {requests} (home, name, content, moved, expires, result) VALUES (?1, ?2, ?3, ?4, ?5, ?6)`),
 		expireRequests: fill(`DELETE FROM {requests} WHERE rowid IN (SELECT rowid FROM {requests} WHERE expires < ?1 ORDER BY expires LIMIT ?2)`),
 	}
@@ -37,6 +39,14 @@ func (t requestTable) Read(ctx context.Context, q store.RequestQuery) ([]store.R
 func (t requestTable) Write(ctx context.Context, kind, key string, rows []store.Request) error {
 	err := t.update(ctx, func(tx *transaction) error { return t.writeRequests(tx, storage.RowID(kind, key), rows) })
 	return wrap("write request IDs", err)
+}
+
+func (t requestTable) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
+	err := t.update(ctx, func(tx *transaction) error {
+		_, err := tx.exec(t.sql.eraseRequests, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+		return err
+	})
+	return wrap("erase replies", err)
 }
 
 func (t requestTable) Expire(ctx context.Context, before store.AlarmTime) (int, error) {

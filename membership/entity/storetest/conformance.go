@@ -78,6 +78,7 @@ var checks = []struct {
 	{"TableConcurrentChanges", onTable(checkConcurrentChanges)},
 	{"TableMeasure", onTable(checkMeasure)},
 	{"Requests", onRequests(checkRequests)},
+	{"RequestErasure", onRequests(checkRequestErasure)},
 	{"RequestExpiry", onRequests(checkRequestExpiry)},
 	{"QueueAdmin", optional(checkQueueAdmin)},
 	{"QueueEditor", optional(checkEditor)},

@@ -74,6 +74,25 @@ func checkRequests(s tableScript, table store.RequestTable) {
 	s.requests(store.RequestQuery{Key: "k", MaxResult: 3}, a, b, c)
 }
 
+func checkRequestErasure(s tableScript, table store.RequestTable) {
+	var rows []store.Request
+	for n := range 6 {
+		rows = append(rows, numberedRequest(n, 10))
+	}
+	rows[2].Moved++
+	rows[3].Result = rows[3].Result[:2]
+	s.commit(moving(entity.Commit{Kind: "kind", Key: "k"}, rows...))
+	s.commit(moving(entity.Commit{Kind: "kind", Key: "other"}, rows...))
+
+	names := store.NameRange{First: rows[1].ID.Name[:], Last: rows[4].ID.Name[:]}
+	err := table.Erase(s.ctx, "kind", "k", store.Erasure{NameRange: names, LastMoved: rows[1].Moved, MaxResult: 2})
+	s.want(err == nil, "Erase: %v", err)
+	s.requests(store.RequestQuery{Key: "other"}, rows...)
+	rows[1].Result = rows[1].Result[:1]
+	rows[4].Result = rows[4].Result[:1]
+	s.requests(store.RequestQuery{Key: "k"}, rows...)
+}
+
 func checkRequestExpiry(s tableScript, table store.RequestTable) {
 	kept := numberedRequest(0, 20)
 	rows := []store.Request{kept}

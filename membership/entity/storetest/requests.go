@@ -37,6 +37,19 @@ func (t memoryRequests) Write(ctx context.Context, kind, key string, rows []stor
 	return ctx.Err()
 }
 
+func (t memoryRequests) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rows := t.requests[name{kind, key}]
+	for i, row := range rows {
+		named := compareName(row, e.First) >= 0 && compareName(row, e.Last) <= 0
+		if named && row.Moved <= e.LastMoved && len(row.Result) > e.MaxResult {
+			rows[i].Result = []byte{row.Result[0]}
+		}
+	}
+	return ctx.Err()
+}
+
 func (t memoryRequests) Expire(ctx context.Context, before store.AlarmTime) (deleted int, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -136,18 +136,5 @@ func (c *storeCommitter) eraseRows(ctx context.Context, maxResult int) error {
 	if !m.Requests.Exists() && !c.meta.Moved.Any(time.Now()) {
 		return nil
 	}
-	for cursor := []byte(nil); ; {
-		rows, next, err := m.Requests.Heads(ctx, m.Kind, c.key, cursor, maxResult+1)
-		if err != nil {
-			return err
-		}
-		rows = slices.DeleteFunc(rows, func(row store.Request) bool { return len(row.Result) <= maxResult })
-		for i := range rows {
-			rows[i].Result = rows[i].Result[:1]
-		}
-		if err := m.Requests.Write(ctx, m.Kind, c.key, rows); err != nil || next == nil {
-			return err
-		}
-		cursor = next
-	}
+	return m.Requests.Erase(ctx, m.Kind, c.key, maxResult)
 }

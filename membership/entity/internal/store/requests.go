@@ -111,6 +111,31 @@ func (r *Requests) Write(ctx context.Context, kind, key string, rows []Request) 
 	return err
 }
 
+// Erase reduces each result of a key that exceeds a length to its tag, even in an expired row. It works in
+// batches, and is safe to repeat after an error.
+func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) error {
+	for cursor := []byte(nil); ; {
+		rows, next, err := r.Heads(ctx, kind, key, cursor, maxResult+1)
+		if err != nil {
+			return err
+		}
+		e := Erasure{NameRange: NamesAfter(cursor), MaxResult: maxResult}
+		needed := false
+		for _, row := range rows {
+			e.Last = row.ID.Name[:]
+			e.LastMoved = max(e.LastMoved, row.Moved)
+			needed = needed || len(row.Result) > maxResult
+		}
+		if needed {
+			_, err = useRequests(ctx, r, func(ctx context.Context) (struct{}, error) { return struct{}{}, r.table.Erase(ctx, kind, key, e) })
+		}
+		if err != nil || next == nil {
+			return err
+		}
+		cursor = next
+	}
+}
+
 // Expire deletes the rows of all kinds that expire before a time, in batches, and counts them.
 func (r *Requests) Expire(ctx context.Context, before AlarmTime) (deleted int, _ error) {
 	for r.Exists() {

@@ -23,6 +23,10 @@ type RequestTable interface {
 	// Write adds rows with distinct names to a key, and replaces the rows that have those names.
 	Write(ctx context.Context, kind, key string, rows []Request) error
 
+	// Erase reduces the selected results to their first byte. It adds no row and changes no other column, so it
+	// cannot undo a concurrent commit.
+	Erase(ctx context.Context, kind, key string, e Erasure) error
+
 	// Expire deletes up to [MaxRequestRows] rows on each shard that expire before the given time, and counts them.
 	// It skips locked rows.
 	Expire(ctx context.Context, before AlarmTime) (int, error)
@@ -44,6 +48,13 @@ type RequestQuery struct {
 
 	// MaxResult is the length at which each Result is cut.
 	MaxResult int
+}
+
+// An Erasure selects results among the rows of one key.
+type Erasure struct {
+	NameRange
+	LastMoved AlarmTime // spares the rows of later commits
+	MaxResult int       // spares the results up to this length
 }
 
 // A NameRange is the names of requests from First to Last, inclusive, in the order of bytes. First is not empty.
@@ -84,6 +95,12 @@ func (t interceptedRequests) Read(ctx context.Context, q RequestQuery) (rows []R
 func (t interceptedRequests) Write(ctx context.Context, kind, key string, rows []Request) error {
 	return t.around(ctx, "WriteRequests", func(ctx context.Context) (int, error) {
 		return 0, t.RequestTable.Write(ctx, kind, key, rows)
+	})
+}
+
+func (t interceptedRequests) Erase(ctx context.Context, kind, key string, e Erasure) error {
+	return t.around(ctx, "EraseRequests", func(ctx context.Context) (int, error) {
+		return 0, t.RequestTable.Erase(ctx, kind, key, e)
 	})
 }
 
