@@ -98,6 +98,10 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	m.client = newStoreClient(o.store, timed(newTxBackend(o.txStore, o.name)))
 	m.client.Fence.WatchID(identity, id)
 	m.requestTable = store.NewRequests(o.store, m.client, m.storedFormat)
+	m.requestTable.LocateThrough(func(ctx context.Context, kind, key string) error {
+		_, err := o.txStore.Fetch(ctx, kind, key)
+		return err
+	})
 	records := timed(newTxBackend(o.txStore, store.OwnKind))
 	leases, lacks, err := leasesOf(ctx, o.txStore, records)
 	if err != nil {

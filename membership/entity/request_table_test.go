@@ -174,8 +174,53 @@ func TestWrapperAddsNoRequestRowsAndIgnoresNone(t *testing.T) {
 		b.depositMany("k", 1, 40)
 		b.wantRequestRows("k", 16)
 		b.reopen(struct{ entity.TxStore }{b.store.Memory})
+		b.depositMany("k", 1, 60)
+		b.wantRequestRows("k", 16)
+		b.reopen(contextDropper{b.store.Memory})
 		b.depositWithID("n1", "k", "1", 1, 0, entity.ErrBadState)
-		b.deposit("k", 1, 41)
+		b.deposit("k", 1, 61)
+	})
+}
+
+// A contextDropper hides its store completely.
+type contextDropper struct{ entity.TxStore }
+
+func (s contextDropper) Fetch(_ context.Context, kind, key string) (entity.Record, error) {
+	return s.TxStore.Fetch(context.Background(), kind, key)
+}
+
+// A keyPrefixer stores each key under another name.
+type keyPrefixer struct{ entity.TxStore }
+
+func (s keyPrefixer) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	return s.TxStore.Fetch(ctx, kind, "tenant/"+key)
+}
+
+func (s keyPrefixer) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	c.Key = "tenant/" + c.Key
+	return s.TxStore.Commit(ctx, c)
+}
+
+func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
+		secret := []byte("the door code is 0000")
+		b.scripts.Store(script("s"), func(context.Context, *accountTx) ([]byte, error) { return secret, nil })
+		_, err := runScript.CallWithID(t.Context(), b.Node("n1"), "tenant/k", "s", "s")
+		b.succeed(err)
+		b.depositMany("tenant/k", 1, 15)
+		b.reopen(keyPrefixer{b.store.Memory})
+
+		elapse(2 * time.Minute)
+		_, err = b.localAdmin().Delete(t.Context(), "account", "k")
+		b.succeed(err)
+		b.wantRequestRows("tenant/k", 16)
+		for _, row := range requestRows(t, b.store.Memory, "account", "tenant/k") {
+			if bytes.Contains(row.Result, secret) {
+				t.Error("an expired row has kept its reply")
+			}
+		}
+		elapse(14 * time.Minute)
+		b.wantRequestRows("tenant/k", 0)
 	})
 }
 

@@ -79,6 +79,7 @@ var checks = []struct {
 	{"TableMeasure", onTable(checkMeasure)},
 	{"Requests", onRequests(checkRequests)},
 	{"RequestErasure", onRequests(checkRequestErasure)},
+	{"RequestsBehindAWrapper", onRequests(checkRequestsBehindAWrapper)},
 	{"RequestExpiry", onRequests(checkRequestExpiry)},
 	{"QueueAdmin", optional(checkQueueAdmin)},
 	{"QueueEditor", optional(checkEditor)},

@@ -93,6 +93,18 @@ func checkRequestErasure(s tableScript, table store.RequestTable) {
 	s.requests(store.RequestQuery{Key: "k"}, rows...)
 }
 
+func checkRequestsBehindAWrapper(s tableScript, _ store.RequestTable) {
+	want := numberedRequest(0, 10)
+	s.commit(moving(entity.Commit{Kind: "kind", Key: "k"}, want))
+	requests := store.NewRequests(nil, store.NewClient(nil), nil)
+	requests.LocateThrough(func(ctx context.Context, kind, _ string) error {
+		_, err := s.store.Fetch(ctx, kind, "k")
+		return err
+	})
+	got, err := requests.Find(s.ctx, "kind", "alias", want.ID.Name)
+	s.want(err == nil && reflect.DeepEqual(got, want), "Find: got %x and error %v, want %x", got, err, want)
+}
+
 func checkRequestExpiry(s tableScript, table store.RequestTable) {
 	kept := numberedRequest(0, 20)
 	rows := []store.Request{kept}

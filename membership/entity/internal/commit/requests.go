@@ -133,8 +133,9 @@ func (c *storeCommitter) movedRequests(rows []store.Request) {
 // the commit of an erasure, whose version check proves that no row was added meanwhile.
 func (c *storeCommitter) eraseRows(ctx context.Context, maxResult int) error {
 	m := c.mode
-	if !m.Requests.Exists() && !c.meta.Moved.Any(time.Now()) {
-		return nil
+	exists, err := m.Requests.ExistsFor(ctx, m.Kind, c.key)
+	if err != nil || !exists && !c.meta.Moved.Any(time.Now()) {
+		return err
 	}
 	return m.Requests.Erase(ctx, m.Kind, c.key, maxResult)
 }

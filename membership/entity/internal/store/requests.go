@@ -21,7 +21,7 @@ const (
 	maxSweepPause   = time.Hour
 )
 
-var errNoRequestTable = fmt.Errorf("%w: the key has request IDs in a table that this Store hides; a wrapper must embed the store's own type", protocol.ErrBadState)
+var errNoRequestTable = fmt.Errorf("%w: the key has request IDs in a table that this Store hides; a wrapper's Fetch must pass its context to one Fetch of the store", protocol.ErrBadState)
 
 // Requests gives a host access to the [RequestTable] of its store, with the limits and the errors of [Client.Read].
 // If there is none, the errors wrap ErrBadState. It is safe for concurrent use.
@@ -32,6 +32,8 @@ type Requests struct {
 	format  *Format
 	used    atomic.Bool // since the last sweep
 	found   atomic.Bool // by Missing
+
+	fetch func(ctx context.Context, kind, key string) error // nil unless it is a wrapper's; see LocateThrough
 }
 
 // NewRequests returns the access to the table of s, which is the store of c. If f is nil, no commit adds rows.
@@ -41,6 +43,12 @@ func NewRequests(s any, c *Client, f *Format) *Requests {
 
 // Exists reports whether the store has the table. It is false if r is nil.
 func (r *Requests) Exists() bool { return r != nil && r.table != nil && r.table.Exists() }
+
+// ExistsFor is like [Requests.Exists] for the store that holds a key, even behind a wrapper.
+func (r *Requests) ExistsFor(ctx context.Context, kind, key string) (bool, error) {
+	at, err := r.locate(ctx, kind, key)
+	return at.exists(), err
+}
 
 // Missing reports whether the store would use the table, but has yet to find it. Once it has, Missing
 // causes no further reads of the catalog. It is false if r is nil.
@@ -107,7 +115,9 @@ func (r *Requests) Write(ctx context.Context, kind, key string, rows []Request) 
 	if len(rows) == 0 {
 		return nil
 	}
-	_, err := useRequests(ctx, r, func(ctx context.Context) (struct{}, error) { return struct{}{}, r.table.Write(ctx, kind, key, rows) })
+	_, err := useRequests(ctx, r, kind, key, func(ctx context.Context, at location) (struct{}, error) {
+		return struct{}{}, at.table.Write(ctx, at.kind, at.key, rows)
+	})
 	return err
 }
 
@@ -127,7 +137,9 @@ func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) e
 			needed = needed || len(row.Result) > maxResult
 		}
 		if needed {
-			_, err = useRequests(ctx, r, func(ctx context.Context) (struct{}, error) { return struct{}{}, r.table.Erase(ctx, kind, key, e) })
+			_, err = useRequests(ctx, r, kind, key, func(ctx context.Context, at location) (struct{}, error) {
+				return struct{}{}, at.table.Erase(ctx, at.kind, at.key, e)
+			})
 		}
 		if err != nil || next == nil {
 			return err
@@ -138,14 +150,15 @@ func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) e
 
 // Expire deletes the rows of all kinds that expire before a time, in batches, and counts them.
 func (r *Requests) Expire(ctx context.Context, before AlarmTime) (deleted int, _ error) {
-	for r.Exists() {
-		n, err := useRequests(ctx, r, func(ctx context.Context) (int, error) { return r.table.Expire(ctx, before) })
+	at, err := r.locate(ctx, OwnKind, formatKey)
+	for at.exists() {
+		n, err := read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (int, error) { return at.table.Expire(ctx, before) })
 		deleted += n
 		if err != nil || n < MaxRequestRows {
 			return deleted, err
 		}
 	}
-	return deleted, nil
+	return deleted, err
 }
 
 // Sweep deletes expired rows until ctx is done. An idle host sends one statement an hour, for the rows of hosts that
@@ -155,7 +168,7 @@ func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
 		log.Warn("the table of request IDs is missing or inaccessible: migrate the database, and grant access; see docs/how-to/upgrade.md")
 	}
 	pause, last := firstSweepPause, time.Now()
-	for r != nil && r.table != nil {
+	for r != nil {
 		select {
 		case <-time.After(minSweepPause):
 		case <-ctx.Done():
@@ -181,13 +194,20 @@ func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
 }
 
 func (r *Requests) read(ctx context.Context, q RequestQuery) ([]Request, error) {
-	return useRequests(ctx, r, func(ctx context.Context) ([]Request, error) { return r.table.Read(ctx, q) })
+	return useRequests(ctx, r, q.Kind, q.Key, func(ctx context.Context, at location) ([]Request, error) {
+		q.Kind, q.Key = at.kind, at.key
+		return at.table.Read(ctx, q)
+	})
 }
 
-// useRequests runs an operation that is safe to repeat.
-func useRequests[T any](ctx context.Context, r *Requests, op func(context.Context) (T, error)) (none T, _ error) {
-	if r == nil || r.table == nil {
+// useRequests runs an operation on the rows of a key. It must be safe to repeat.
+func useRequests[T any](ctx context.Context, r *Requests, kind, key string, op func(context.Context, location) (T, error)) (none T, _ error) {
+	at, err := r.locate(ctx, kind, key)
+	if err != nil {
+		return none, err
+	}
+	if at.table == nil {
 		return none, errNoRequestTable
 	}
-	return read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (T, error) { return op(ctx) })
+	return read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (T, error) { return op(ctx, at) })
 }
