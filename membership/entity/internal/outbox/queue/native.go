@@ -103,6 +103,10 @@ func (r *round) apply(h Hints, polled bool) {
 		r.promoteNext = false
 		r.lap.woken = true
 	}
+	if !h.Restored.IsZero() { // the floor may have risen while the rows were leased
+		r.ready.lower(h.Restored)
+		r.lap.occupied = true
+	}
 	if h.Enqueued || h.Room || polled {
 		r.readAgain()
 	}

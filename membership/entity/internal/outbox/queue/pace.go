@@ -85,6 +85,7 @@ func (p *pace) rest(began time.Time, found bool) {
 type floor struct {
 	earliest time.Time
 	nextFull time.Time
+	spacing  time.Duration // after the last read without a floor
 	quickest time.Duration // of all reads, which is about the round trip
 	latest   time.Duration
 }
@@ -109,7 +110,10 @@ func (f *floor) observe(from time.Time, took time.Duration) {
 		}
 		return
 	}
-	f.delayFull(min(fullSpacing*(took-f.quickest), maxFullInterval))
+	// A read is also slow during a burst, or if it opens a connection. Only a lasting cost may hide rows for long.
+	limit := min(max(2*f.spacing, policy.PollInterval), maxFullInterval)
+	f.spacing = min(fullSpacing*(took-f.quickest), limit)
+	f.delayFull(f.spacing)
 }
 
 // delayFull keeps the floor in use for at least d.

@@ -33,6 +33,7 @@ type Hints struct {
 	Enqueued bool      // a row has been added, perhaps by a transaction that is still open
 	Room     bool      // a backlogged key is no longer full
 	Expected time.Time // when a row becomes due, by the host's clock, or the zero time
+	Restored time.Time // the earliest Due of the rows that the host has given back, or the zero time
 }
 
 // A Verdict is the answer to an offer.

@@ -149,6 +149,9 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 			s.expectLocked(e.again)
 		case s.owns(p, e.Key):
 			s.hints.Enqueued = true
+			if due := e.origin.Due; !due.IsZero() {
+				s.hints.Restored = policy.Earliest(due, s.hints.Restored)
+			}
 		default:
 			s.courier.wake(p, e.Key)
 		}
