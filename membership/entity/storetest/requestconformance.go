@@ -98,11 +98,19 @@ func checkRequestsBehindAWrapper(s tableScript, _ store.RequestTable) {
 	s.commit(moving(entity.Commit{Kind: "kind", Key: "k"}, want))
 	requests := store.NewRequests(nil, store.NewClient(nil), nil)
 	requests.LocateThrough(func(ctx context.Context, kind, _ string) error {
-		_, err := s.store.Fetch(ctx, kind, "k")
+		_, err := nativeStore(s.store).Fetch(ctx, kind, "k")
 		return err
 	})
 	got, err := requests.Find(s.ctx, "kind", "alias", want.ID.Name)
 	s.want(err == nil && reflect.DeepEqual(got, want), "Find: got %x and error %v, want %x", got, err, want)
+}
+
+// nativeStore removes the wrappers of a test, which may send a read to another process.
+func nativeStore(s any) entity.TxStore {
+	if f, ok := s.(store.Forwarder); ok {
+		return nativeStore(f.NativeStore())
+	}
+	return s.(entity.TxStore)
 }
 
 func checkRequestExpiry(s tableScript, table store.RequestTable) {
