@@ -169,7 +169,8 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 		b.until(row("cart")+` === 'cart | 1 active, 2 dormant | 0 calls/s | none | 3 moving, 4 in, 5 out | 6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused'`, time.Second)
 		lost.Store(3)
 		for _, want := range []string{
-			"lost 3 states in the last minute", "137 calls waiting", "12 undelivered messages, the oldest for 6 min; 1 late alarm, by up to 2 s",
+			"lost 3 states in the last minute", "137 calls waiting",
+			"12 undelivered messages, the oldest for 6 min; 1 late alarm, by up to 2 s: see clusterluck entity queue order<b>",
 		} {
 			b.until(fmt.Sprintf(`%s.some(p => p.startsWith('Kind order<b>') && p.endsWith(%q))`, problems, want), 10*time.Second)
 		}
