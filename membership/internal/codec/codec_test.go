@@ -19,7 +19,7 @@ import (
 func fixed() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
 // examples returns one message of each kind, with nonzero fields. The last ones add the fields
-// for epochs, Fork, and further ring IDs.
+// for epochs, Fork, further ring IDs, and the horizon.
 func examples() []message.Message {
 	f := filler{rng: fixed()}
 	f.author = placement.NewAuthor(f.rng)
@@ -52,7 +52,12 @@ func examples() []message.Message {
 		&message.Meet{Ticket: 5, Features: message.FeatureEpochs, Epoch: era}, &message.Welcome{Ticket: 5, Epoch: era},
 		&message.Fork{Ring: ring, Peer: tomb, Listed: true, Side: message.Side{Live: 4, First: "a"}, Meeting: true, Reply: true},
 		&message.Meet{Ticket: 5, MoreIDs: []uint64{8}}, &message.Welcome{Ticket: 5, MoreIDs: []uint64{8}},
+		&message.Meet{Ticket: 5, Epoch: epochWithHorizon()}, &message.Welcome{Ticket: 5, Epoch: epochWithHorizon()},
 	)
+}
+
+func epochWithHorizon() *message.Epoch {
+	return &message.Epoch{ID: 7<<32 | 0xabcdef, Parent: 6<<32 | 0x123456, Horizon: placement.Hybrid(time.UnixMilli(1e12))}
 }
 
 // A filler sets every field of a value to nonzero data.

@@ -4,10 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
@@ -39,6 +41,21 @@ func TestWireFormatMatchesGoldenFile(t *testing.T) {
 	}
 	r := &liveness.Rec{Node: "n1", UID: liveness.UID{1, 2, 3}, Born: 5, Epoch: 6, Inc: 7, Addr: "n1:7022", Zone: "z", Meta: []byte{0xa0}}
 	fmt.Fprintf(&text, "record %x %016x\n", liveness.AppendRec(nil, r), r.Hash())
+
+	text.WriteString("# An entry whose operation has the fields 5, 6 and 7, and a saved state whose epoch has a horizon.\n")
+	joined := f.author.Write(now, nil, "n1", placement.Op{Reason: placement.Met, By: "n1"})
+	op := placement.Op{Reason: placement.Updated, Weight: 3, By: "n1"}
+	updated := f.author.Write(now, joined, "n1", op.Admitting(r.Born).Superseding(joined))
+	fmt.Fprintf(&text, "entry %x %016x\n", placement.AppendEntry(nil, updated), updated.Hash())
+	state, err := MarshalState(effect.State{Ring: "r", Rec: *r, Epoch: epochWithHorizon()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(&text, "state %x\n", state)
+	restored, err := UnmarshalState(state)
+	if err != nil || !reflect.DeepEqual(restored.Epoch, epochWithHorizon()) {
+		t.Errorf("the saved epoch is read as %+v, error %v", restored.Epoch, err)
+	}
 
 	const path = "testdata/messages.txt"
 	if *update {
