@@ -244,12 +244,7 @@ type incarnation struct {
 func (r *Run) checkRecords(h *world.Host, v *view) {
 	for old, cur := range changed(&v.recs, v.node.Records()) {
 		if cur == nil {
-			// A new epoch deletes the records of the nodes without an entry. The rest of the message that
-			// brought the epoch may then add that entry, as any later message could.
-			entry, before := v.entries.Get(old.Node)
-			_, after := v.node.Entries().Get(old.Node)
-			kept := before && after && !v.collects(entry)
-			if !kept && v.node.Epoch() != v.epoch {
+			if old.Node != h.Node && v.forgets(old.Node) {
 				continue
 			}
 			r.fail(Authorship, "%s lost the liveness record of %s", h.Node, old.Node)

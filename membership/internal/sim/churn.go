@@ -140,6 +140,15 @@ func (v *view) collects(old *placement.Entry) bool {
 	return epoch != nil && epoch != v.epoch && tombOf(epoch, old.Key()).Context().Descends(old.Context())
 }
 
+// forgets reports whether the node's last step began an epoch without an entry for id, which deletes its
+// record. The rest of the message that brought the epoch may have added an entry, as any later message could.
+func (v *view) forgets(id string) bool {
+	if entry, ok := v.entries.Get(id); ok {
+		return v.collects(entry)
+	}
+	return v.node.Epoch() != v.epoch
+}
+
 // collected reports whether any ring has collected an operation.
 func (r *Run) collected(w *written) bool {
 	for _, epoch := range r.epochs {
