@@ -163,7 +163,7 @@ func (m *Mesh) sides(other string, counts func(*Peer) bool) (most, least message
 			least.Add(id)
 		case id == other, !known, r.Status >= liveness.Down:
 		case m.Foreign(id) && (p == nil || !m.replica.Ring.SharesID(p.ring)):
-			// A merge with the member's ring outdates that finding.
+			// A foreign member counts again once this ring has merged with its own.
 		case p == nil:
 			most.Add(id)
 		case p.trust != forked, m.crossed(p):
