@@ -1,6 +1,7 @@
 package sim
 
-// knownForks holds the known failures of the family "forks", by seed. Each needs AnyStays, and heals by itself.
+// knownForks holds the known failures of the family "forks", by seed. Each needs a rule that lets both
+// sides evict, and heals by itself.
 var knownForks = map[uint64]string{
 	// Two IDs each run on both sides. A node has one link per ID, so it cannot count the process on its own side.
 	999697672059: "n03 left a side of 4 members for one of 3",

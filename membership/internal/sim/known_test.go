@@ -25,6 +25,11 @@ func TestKnownFailures(t *testing.T) {
 			t.Errorf("seed %d: a waiver covers a violation at another time", seed)
 		}
 
+		plan.Core.SplitBrain, plan.Core.Quorum = core.QuorumStays, 2
+		if _, failure := Play(plan, nil); failure != nil && !known(plan, failure) {
+			t.Errorf("with a quorum that both sides reach: %v", failure)
+		}
+
 		plan.Core.Quorum = 3 // a majority
 		for _, rule := range []core.SplitBrain{core.MajorityStays, core.QuorumStays, core.OldestStays} {
 			plan.Core.SplitBrain = rule
