@@ -204,7 +204,7 @@ func (f *Facts) evictsMember(e *placement.Entry) bool {
 		return false // it was evicted from a ring that this one is merging with
 	}
 	_, op := placement.Merge(mine, e).Winner(f.Policy)
-	return op.Reason == placement.Evicted && op.By != id // a node evicts itself to change sides
+	return evictsAnother(op, id) // a node evicts itself to change sides
 }
 
 // related reports whether two entries have an author in common.

@@ -355,6 +355,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 	unrelated, superseding := author.Write(s.now, nil, "third", update), author.Write(s.now, admitted, "third", update)
 	recorded := author.Write(s.now, admitted, "third", update.Superseding(admitted))
 	mixed := placement.Merge(superseding, s.op(admitted, "third", placement.Updated, "you"))
+	eviction := s.op(admitted, "third", evicted, "me")
 	tests := []struct {
 		name            string
 		e, theirs, want *placement.Entry
@@ -366,6 +367,7 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		{"the sender has the admission", mixed, admitted, mixed},
 		{"the sender may have it", mixed, nil, nil},
 		{"the operation records its past", placement.Merge(recorded, mixed), nil, recorded},
+		{"this side has also evicted a member of the sender's", placement.Merge(recorded, eviction), admitted, recorded},
 	}
 	for _, tt := range tests {
 		s.in.Entries = nil

@@ -41,10 +41,15 @@ func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *p
 	recent := make(map[string]bool)
 	for dot, op := range e.Ops() {
 		// The losing side of a fork must not put out a member of the winning side.
-		expels := op.Reason == placement.Removed || op.Kind == placement.Tomb && op.By != e.Key()
+		expels := op.Reason == placement.Removed || evictsAnother(op, e.Key())
 		recent[dot.Actor] = !expels && op.At > horizon && !deleted.Covers(dot)
 	}
 	return f.separate(in, func(actor string) bool { return unaffected.Has(actor) || recent[actor] }, e)
+}
+
+// evictsAnother reports whether op, an operation on the entry of id, is an eviction by another node.
+func evictsAnother(op placement.Op, id string) bool {
+	return op.Reason == placement.Evicted && op.By != id
 }
 
 // horizon returns the time after which only the last collection of an invitation's ring can have outdated
@@ -72,6 +77,11 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 	part := e.Only(kept)
 	if part == nil || part == e {
 		return part
+	}
+	for dot, op := range e.Ops() {
+		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
+			return part // the whole entry could put out a member of the side that has won a fork
+		}
 	}
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
