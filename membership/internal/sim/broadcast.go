@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
-	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
@@ -43,7 +42,7 @@ func (r *Run) broadcast(h *world.Host, now time.Time, out *effect.Output) messag
 	reached[h.Index] = true
 	for next := []*world.Host{h}; len(next) > 0; next = next[1:] {
 		for _, o := range r.members() {
-			if !reached[o.Index] && !r.plan.Hosts[o.Index].Duplicate && !r.yielded(o) && r.linked(next[0], o) {
+			if !reached[o.Index] && !r.plan.Hosts[o.Index].Duplicate && r.linked(next[0], o) {
 				reached[o.Index] = true
 				next = append(next, o)
 				c.to = append(c.to, r.listener(o))
@@ -55,13 +54,6 @@ func (r *Run) broadcast(h *world.Host, now time.Time, out *effect.Output) messag
 	r.views[h.Index].heard[n] = true
 	r.world.Wake(c.at+c.within, alarm(int(n), judges))
 	return r.views[h.Index].node.Broadcast(now, "topic", binary.BigEndian.AppendUint64(nil, n), out)
-}
-
-// yielded reports whether a process has given up its ID to a duplicate that has ended since.
-// It is down even in its own table, and broadcasts go only to live members.
-func (r *Run) yielded(h *world.Host) bool {
-	own, _ := r.views[h.Index].node.Records().Get(h.Node)
-	return own.Status >= liveness.Down
 }
 
 // linked reports whether two members of one side list each other and have a link.

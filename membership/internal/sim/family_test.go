@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
@@ -86,6 +87,18 @@ func TestForkRegressions(t *testing.T) {
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)
+		}
+	}
+}
+
+// Duplicates of two IDs join one side of a fork, and give the IDs up to processes that then change sides.
+// The side that they leave behind is the smaller one (I25).
+func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
+	plan := family(t, "forks").Draw(999697672059)
+	for _, rule := range []core.SplitBrain{core.AnyStays, core.QuorumStays} {
+		plan.Core.SplitBrain, plan.Core.Quorum = rule, 2
+		if _, failure := sim.Play(plan, nil); failure != nil {
+			t.Errorf("with rule %v: %v", rule, failure)
 		}
 	}
 }

@@ -116,14 +116,13 @@ func (l *ledger) noteExit(own *placement.Entry, p placement.Policy) {
 	}
 }
 
-// restatesExit reports whether w is the eviction that a forgotten node writes for itself, in place
-// of its deleted tombstone. Everything that it supersedes is collected, so a ring loses nothing with it.
+// restatesExit reports whether w is a node's own exit from a ring that has forgotten it. That ring has
+// collected everything that w supersedes, so it loses nothing with w.
 func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
-	return w.op.Reason == placement.Evicted && w.op.By == w.key && l.redundant(w, collected)
-}
-
-// redundant reports whether everything that w supersedes is collected.
-func (l *ledger) redundant(w *written, collected func(*written) bool) bool {
+	exits := w.op.Reason == placement.Left || w.op.Reason == placement.Evicted
+	if !exits || w.op.By != w.key {
+		return false
+	}
 	stillMatters := func(o *written) bool { return w.before.has(o.index) && !collected(o) }
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
 }

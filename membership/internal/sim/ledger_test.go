@@ -20,7 +20,10 @@ func TestRestatesExit(t *testing.T) {
 		{"it had returned since", placement.Op{Reason: placement.Evicted, By: "me"}, 1, false},
 		{"it was never forgotten", placement.Op{Reason: placement.Evicted, By: "me"}, 0, false},
 		{"another node evicts it", placement.Op{Reason: placement.Evicted, By: "you"}, 2, false},
-		{"it leaves", placement.Op{Reason: placement.Left, By: "me"}, 2, false},
+		{"it leaves", placement.Op{Reason: placement.Left, By: "me"}, 2, true},
+		{"it leaves a ring that remembers it", placement.Op{Reason: placement.Left, By: "me"}, 1, false},
+		{"an operator removes it", placement.Op{Reason: placement.Removed, By: "me"}, 2, false},
+		{"it joins again", placement.Op{Reason: placement.Met, By: "me"}, 2, false},
 	}
 	for _, tt := range tests {
 		w := &written{key: "me", index: 2, op: tt.op, before: set{0b11}}
@@ -53,8 +56,9 @@ func TestLostFork(t *testing.T) {
 		{"the author has left", func(f *fork) { f.yours.op.Reason = placement.Left }, false},
 		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
 		{"it was evicted earlier", func(f *fork) { f.mine.author.table.Set(f.entries[f.yours]) }, false},
-		{"a leave of a node that the winner has forgotten", func(f *fork) { f.mine, f.collected = f.left, true }, true},
-		{"a leave of a node that it remembers", func(f *fork) { f.mine = f.left }, false},
+		{"it has collected its eviction", func(f *fork) { f.collected = true }, true},
+		{"a leave", func(f *fork) { f.mine = f.left }, false},
+		{"a leave of a node that the winner has forgotten", func(f *fork) { f.mine, f.collected = f.left, true }, false},
 		{"a join through it", func(f *fork) { f.mine = f.joined }, false},
 		{"an eviction by a node that joined the winning side", func(f *fork) {
 			f.mine.author.node, f.joined.via.node = "new", "you"

@@ -49,8 +49,9 @@ func (r *Run) watchReload(h *world.Host, v *view) {
 func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
+		collectedHere := func(w *written) bool { return r.collectedBefore(v.epoch, w) }
 		for _, w := range v.owed {
-			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
+			forgotten := r.collected(w) || r.ledger.restatesExit(w, collectedHere)
 			if !w.in(&v.entries) && !forgotten && !r.lostFork(w, r.standing(h)) {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
@@ -60,14 +61,11 @@ func (r *Run) checkReloads() {
 
 // lostFork reports whether w is an eviction by the losing side of a fork: the side of winner has evicted
 // that of its author concurrently. Keeping w could expel a member of the winning side, against I7 and I25.
-// A leave counts as such an eviction only if the winning side has collected the membership that it ends.
 func (r *Run) lostFork(w *written, winner standing) bool {
 	concurrent := func(o *written) bool {
 		return o.evictsAnother() && !r.inHistory(o.author, w) && r.hitsSide(o, w.author)
 	}
-	collected := func(o *written) bool { return r.collectedBefore(winner.epoch, o) }
-	dispensable := w.evictsAnother() || w.op.Reason == placement.Left && r.ledger.redundant(w, collected)
-	return dispensable && slices.ContainsFunc(r.expulsions(winner, w.author), concurrent)
+	return w.evictsAnother() && slices.ContainsFunc(r.expulsions(winner, w.author), concurrent)
 }
 
 // checkExpulsion checks that no node is put out by a message from a node that it has evicted
@@ -109,7 +107,7 @@ func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
 	side := make(map[string]bool)
 	for _, o := range r.members() {
 		rec, known := v.recs.Get(o.Node)
-		alive := known && rec.Status < liveness.Down
+		alive := known && rec.Status < liveness.Down && r.holdsID(o)
 		if e, _ := v.entries.Get(o.Node); !alive || !e.Present(v.policy) || o.Node == sender.node {
 			continue
 		}

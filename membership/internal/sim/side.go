@@ -121,9 +121,13 @@ func (r *Run) forked(a, b standing) bool {
 	return false
 }
 
+// holdsID reports whether a process has not given up its ID to a duplicate. One that has is on no
+// side: package membership stops it from serving and cuts its links, although this world leaves them open.
+func (r *Run) holdsID(h *world.Host) bool { return !r.views[h.Index].node.Yields() }
+
 // sameSide reports whether two members are in one ring, and on one side of it if it has forked.
 func (r *Run) sameSide(a, b *world.Host) bool {
-	return r.sameRing(a, b) && !r.forked(r.standing(a), r.standing(b))
+	return r.holdsID(a) && r.holdsID(b) && r.sameRing(a, b) && !r.forked(r.standing(a), r.standing(b))
 }
 
 // onSideOf reports whether a process with the given ID runs on the side of a member.
