@@ -84,6 +84,7 @@ func TestForkRegressions(t *testing.T) {
 		"it has merged an insertion":                            999697673360,
 		"a loading node is linked only to an earlier epoch":     999697676478,
 		"a member of the side was foreign until a merge":        999697683453,
+		"a former member's new ring has evicted a duplicate":    409691054820,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

@@ -68,6 +68,7 @@ func (r *Run) strayFrom(h, seed *world.Host) bool {
 	}
 	entry, _ := theirs.Entries().Get(h.Node)
 	_, op := entry.Winner(theirs.Settings().Policy)
-	_, known := own.Entries().Get(seed.Node)
+	_, listed := own.Entries().Get(seed.Node)
+	known := listed || own.Epoch().Tomb(seed.Node) != nil // a ring keeps the entries of its last collection
 	return op.Reason == placement.Evicted && op.By != h.Node && !known
 }
