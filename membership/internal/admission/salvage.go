@@ -31,7 +31,8 @@ func (f *Facts) merelyMerged(in Invitation) bool {
 
 // Salvaged returns what a node keeps of an entry when it drops its tables, or nil. If its ring has merged
 // with an outdated one, that is the operations of the unaffected authors, and any other that
-// the missed collections cannot have outdated, except removals and evictions of other nodes.
+// the missed collections cannot have outdated, except removals and evictions of other nodes. A removal
+// survives only beside such an operation, in an entry that [Facts.separate] keeps whole.
 func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *placement.Entry {
 	if e == nil || len(unaffected) == 0 {
 		return nil
