@@ -312,7 +312,7 @@ func (r *Run) expel(by, dead *world.Host) {
 	if !v.node.Alone() {
 		_, in := r.await(healsIn, v.node.Alone)
 		most := 2*r.world.Latency.Max + time.Millisecond // one round trip: its Hello, and the NotMember
-		if took := v.exited - v.greeted; !in || took > most {
+		if took := v.exited - cmp.Or(v.greeted, v.hailed); !in || took > most {
 			r.fail(Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
 		}
 	}

@@ -30,6 +30,8 @@ type Plan struct {
 	Platform Platform
 
 	Client bool // a client follows the ring
+
+	waived *Failure // a violation that does not end the run; see [known]
 }
 
 // A Host is the initial configuration of a machine.

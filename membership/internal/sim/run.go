@@ -110,8 +110,10 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
-	if r.failure == nil {
-		r.failure = &Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
+	f := Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
+	waived := r.plan.waived != nil && f == *r.plan.waived
+	if r.failure == nil && !waived {
+		r.failure = &f
 		r.world.Logf("%v", r.failure)
 	}
 }

@@ -15,6 +15,7 @@ type Stats struct {
 	FirstSeed  uint64 // of a range of runs
 	Runs       int
 	Violations int           // runs that violated an invariant
+	Known      int           // those of them that are known failures
 	Time       time.Duration // virtual time that processes ran, added up
 	Steps      [verbs]int    // the steps that were executed, by verb
 	Restarts   int           // processes that were not the first on their host
@@ -36,6 +37,7 @@ type Stats struct {
 func (s *Stats) Add(o *Stats) {
 	s.Runs += o.Runs
 	s.Violations += o.Violations
+	s.Known += o.Known
 	s.Time += o.Time
 	for i := range s.Steps {
 		s.Steps[i] += o.Steps[i]
@@ -85,7 +87,7 @@ func (s *Stats) All() iter.Seq2[string, uint64] {
 		}{
 			{"seeds", s.Runs}, {"node hours", int(s.Time.Hours())}, {"violations", s.Violations}, {"operations", operations}, {"faults", faults},
 			{"restarts", s.Restarts}, {"clashes noticed", s.Clashes}, {"broadcasts heard by all", s.Calls}, {"searches", s.Searches}, {"commands ended", s.Answers}, {"commands refused", s.Refusals},
-			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads}, {"side changes", s.SideChanges},
+			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads}, {"side changes", s.SideChanges}, {"known failures", s.Known},
 		}
 		if !yield("first seed", s.FirstSeed) {
 			return

@@ -31,7 +31,8 @@ type view struct {
 	others  int           // members that it leaves behind in this step
 	exits   int           // how often it came out of a ring
 	exited  time.Duration // when it last did
-	greeted time.Duration // when it first received a Hello from a member of its ring
+	greeted time.Duration // when it first received a Hello from a member on its side
+	hailed  time.Duration // when it first received one from any member
 	ringIDs []uint64
 	writing bool       // it was waiting for its disk
 	owed    []*written // the operations that it had before it reloaded the ring
@@ -102,8 +103,8 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if c.What == world.Saved && c.Err != nil {
 		r.ledger.annul(h.Index, h.Boots())
 	}
-	if m, ok := c.Msg.(*message.Hello); ok && v.greeted == 0 && m.Self != nil && r.onSideOf(h, c.Node) {
-		v.greeted = r.world.Now()
+	if m, ok := c.Msg.(*message.Hello); ok && m.Self != nil {
+		r.noteGreeting(h, v, c.Node)
 	}
 	r.explain(h, c, out)
 	for _, s := range out.Sends {
@@ -144,6 +145,16 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	v.policy, v.epoch, v.writing = n.Settings().Policy, n.Epoch(), n.Writing()
 	v.ringIDs = n.Identity().RingIDs
 	r.followSearch(h, v, c, out.Done)
+}
+
+// noteGreeting records that a node has received the Hello of a member.
+func (r *Run) noteGreeting(h *world.Host, v *view, from string) {
+	if v.hailed == 0 {
+		v.hailed = r.world.Now()
+	}
+	if v.greeted == 0 && r.onSideOf(h, from) {
+		v.greeted = r.world.Now()
+	}
 }
 
 // watchResets checks the events by which a node drops its tables, and empties its view.
