@@ -21,7 +21,7 @@ var checks = []check{
 	{name: "membership-forks",
 		what:    "They also do while two sides that evicted each other merge amid commands and faults",
 		command: "go run ./membership/internal/sim/cmd -family forks -n 20000 -for 5h -json /dev/stdout",
-		shown:   "{seeds} forks, {violations} with a violation, of which {known failures} [known](docs/internals/testing.md#known-failure)"},
+		shown:   "{seeds} forks, {violations} with a violation, of which {known failures} [known](docs/internals/testing.md#known-failures)"},
 	{name: "membership-deployment",
 		what:    "With the settings of deploy/service, the simulated ring ends with exactly the running pods, without an operator",
 		command: "go run ./membership/internal/sim/cmd -family deployment -n 20000 -for 5h -json /dev/stdout",

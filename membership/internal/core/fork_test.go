@@ -85,6 +85,42 @@ func TestSmallerSideOfAForkIsReadmitted(t *testing.T) {
 	})
 }
 
+// Three members restart without their disks on the other side. Their former side resumes with live records of
+// the old processes, which the new ones keep alive by answering probes. It must not count them.
+func TestSideDoesNotCountReplacedMembers(t *testing.T) {
+	c := core.Config{Durable: true, RemoveDownAfter: 2 * time.Second, SplitBrain: core.AnyStays, AutoReadmit: true, ForgetAfter: retention}
+	w := newWorld(t, c, "a", "b", "c", "d", "x", "y", "z")
+	for _, name := range w.names[1:] {
+		w.must(w.meet(name, "a"))
+	}
+	w.run(2 * time.Second)
+	resumed, replaced := []string{"a", "b", "d"}, []string{"x", "y", "z"}
+	side := slices.Concat(resumed, replaced)
+	w.partition(side, []string{"c"})
+	w.apart = func(p, q string) bool { return (p == "c") != (q == "c") }
+	w.run(time.Minute)
+	w.churn("a")
+
+	disks := make(map[string]*effect.State)
+	for _, name := range side {
+		disks[name] = w.nodes[name].disk
+	}
+	for _, name := range side {
+		w.kill(name)
+	}
+	w.partition()
+	for _, name := range replaced {
+		w.fresh(name)
+		w.must(w.meet(name, "c"))
+	}
+	w.run(5 * time.Second)
+	for _, name := range resumed {
+		w.start(name, *disks[name])
+	}
+	w.run(2 * time.Minute)
+	w.agree("a:1 b:1 c:1 d:1 x:1 y:1 z:1", "a", "b", "c", "d", "x", "y", "z")
+}
+
 func TestMeetingMergesAFork(t *testing.T) {
 	for _, pair := range []string{"ac", "ca"} {
 		eachFork(t, false, func(w *world) {

@@ -90,7 +90,7 @@ func (n *Node) handleHello(now time.Time, from string, m *message.Hello, out *ef
 	if p.Unidentified && n.past.Left(m.Ring) {
 		n.sendExit(from, m.Ring, nil, out)
 	}
-	first := p.NoteHello(m)
+	first := p.NoteHello(m.Ring)
 	if first {
 		n.meetings.Resume(now, from)
 	}

@@ -41,7 +41,7 @@ func TestAutomaticMeetingWaitsForTheHello(t *testing.T) {
 	if len(out.Sends) > 0 {
 		t.Fatalf("sent %T before the peer's Hello", out.Sends[0].Msg)
 	}
-	peer.NoteHello(new(message.Hello))
+	peer.NoteHello(message.Identity{})
 	l.Resume(replicatest.Start, "b")
 	l.Tick(replicatest.Start, &out)
 	if len(out.Sends) != 1 || !out.Sends[0].Msg.(*message.Meet).Auto {

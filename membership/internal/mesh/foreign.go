@@ -79,7 +79,7 @@ func (m *Mesh) RejectLegacy(now time.Time, from string, msg message.Message, out
 		return false
 	}
 	p.Unidentified = true
-	p.NoteHello(new(message.Hello))
+	p.NoteHello(message.Identity{})
 	switch msg := msg.(type) {
 	case *message.Hello:
 		if mine := m.replica.Entry(from); msg.Self != nil && placement.Fenced(mine, msg.Self) {
@@ -164,8 +164,7 @@ func (m *Mesh) sides(other string, counts func(*Peer) bool) (most, least message
 		case id == other, !known, r.Status >= liveness.Down:
 		case m.Foreign(id) && (p == nil || !m.replica.Ring.SharesID(p.ring)):
 			// A foreign member counts again once this ring has merged with its own.
-		case p == nil, p.trust == forked && p.duplicates(r):
-			// No link shows which side the member's process is on.
+		case p == nil:
 			most.Add(id)
 		case p.trust != forked, m.crossed(p):
 			most.Add(id)

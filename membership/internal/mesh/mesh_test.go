@@ -9,7 +9,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/eviction"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
-	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/replica/replicatest"
 )
@@ -36,7 +35,7 @@ func TestPeerStates(t *testing.T) {
 		{"first dial", func() { m.Tick(now, false, out) }, dialing, held, unproven},
 		{"failed dial", func() { m.DialFailed(now, "b", out) }, unlinked, held, unproven},
 		{"connection", func() { m.LinkUp(now, "b", out) }, linked, held, unproven},
-		{"Hello", func() { p.NoteHello(&message.Hello{Ring: m.replica.Ring}) }, greeted, held, unproven},
+		{"Hello", func() { p.NoteHello(m.replica.Ring) }, greeted, held, unproven},
 		{"admitted entries", func() { m.Agree(now, "b") }, greeted, held, agreed},
 		{"equal hash", func() { m.Confirm(now, p) }, greeted, held, confirmed},
 		{"more entries", func() { m.Agree(now, "b") }, greeted, held, confirmed},

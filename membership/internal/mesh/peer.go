@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 )
 
@@ -84,7 +83,6 @@ type Peer struct {
 	timed        time.Time     // when its clock was last checked
 
 	ring        message.Identity // from its last Hello
-	process     liveness.UID     // from its last Hello; zero if that had no record
 	forkedIn    message.Identity // this node's ring when it last found the peer forked
 	features    message.Features // from its last Hello or Meet
 	epoch       uint64           // the epoch that it last stated
@@ -108,22 +106,14 @@ func (p *Peer) Member() bool { return p.Up() && !p.Unidentified }
 // AwaitsHello reports whether the peer, which may be nil, is connected and has sent no Hello.
 func (p *Peer) AwaitsHello() bool { return p != nil && p.link == linked }
 
-// NoteHello records a Hello of the peer, and reports whether it is the first on the link.
-func (p *Peer) NoteHello(m *message.Hello) bool {
-	p.ring, p.process = m.Ring, liveness.UID{}
-	if m.Rec != nil {
-		p.process = m.Rec.UID
-	}
+// NoteHello records a Hello of the peer, with its ring, and reports whether it is the first on the link.
+func (p *Peer) NoteHello(ring message.Identity) bool {
+	p.ring = ring
 	first := p.link != greeted
 	if p.Up() {
 		p.link = greeted
 	}
 	return first
-}
-
-// duplicates reports whether the link leads to another process than the one that r describes.
-func (p *Peer) duplicates(r *liveness.Rec) bool {
-	return p.process != liveness.UID{} && p.process != r.UID
 }
 
 // wanted reports whether this node should link to the peer and probe it.

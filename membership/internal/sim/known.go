@@ -1,10 +1,12 @@
 package sim
 
 // knownForks holds the known failures of the family "forks", by seed. Each needs two sides that may both
-// evict, and an operator's commands while they merge. It heals by itself, and only a further rule could prevent it.
+// evict, and an operator's command while they merge. It heals by itself, and only a further rule could prevent it.
 var knownForks = map[uint64]string{
 	// A third ring contests a merge with the losing side, but accepts one member's entry without its ring ID.
 	662145306122: "n04 has n06{9194.2:met by n06 x1}, although n06{9194.3:evicted by n00} was collected",
+	// One ID runs on both sides. A node has one link per ID, so it cannot count the process on its own side.
+	662145307084: "n00 left a side of 4 members for one of 3",
 	// A merge brings back the removal of a node together with an old verdict, which that node cannot refute.
 	662145312370: "n08 declared n06 down: suspicion timed out; reported by another member",
 }
