@@ -86,11 +86,8 @@ func (f *Facts) Tombstone(from string, tomb *placement.Entry, epoch uint64) (v V
 	// of CatchUp. That includes a sender in a sibling epoch.
 	recent := epoch < f.Ring.Epoch && message.Collections(epoch)+1 >= message.Collections(f.Ring.Epoch)
 	uncollected := epoch == f.Ring.Epoch || recent && f.Epoch.Tomb(f.ID) == nil
-	// A member in an earlier epoch cannot catch up while it fences this node. One in a later epoch sends
-	// a Welcome, and its entry would make this node look as if it merely lagged.
-	awaited := f.present(from) && epoch < f.Ring.Epoch
 	switch own := f.own(); {
-	case !uncollected && !awaited && !f.putsOut(tomb):
+	case !uncollected && !f.present(from) && !f.putsOut(tomb):
 		// It would change nothing, but may hold operations whose tombstones are gone.
 		return rule("moot", Ignore)
 	case epoch != f.Ring.Epoch && !tomb.Supersedes(own) && own.Present(f.Policy):

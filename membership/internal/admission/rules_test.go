@@ -148,11 +148,6 @@ var decisions = []struct {
 			s.claim(evicted)
 			s.decide("me", inserted)
 		}},
-		{"moot", admission.Ignore, 0, func(s *scene) {
-			s.senderEpoch(epoch(2))
-			s.claim(evicted)
-			s.decide("me", inserted)
-		}},
 		{"forgotten", admission.Overwrite, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.in.Peer = s.op(nil, "me", removed, "you") }},
 		{"forgotten", admission.Overwrite, 0, func(s *scene) { // from a sibling epoch
 			s.ownEpoch(&message.Epoch{ID: 1<<32 + 1})

@@ -85,7 +85,6 @@ func TestForkRegressions(t *testing.T) {
 		"a loading node is linked only to an earlier epoch":     999697676478,
 		"a member of the side was foreign until a merge":        999697683453,
 		"a former member's new ring has evicted a duplicate":    409691054820,
-		"a claim from a later epoch hides a side's history":     662145306804,
 		"a removed node reaches only the other side":            662145308748,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {

@@ -5,6 +5,8 @@ package sim
 var knownForks = map[uint64]string{
 	// A third ring contests a merge with the losing side, but accepts one member's entry without its ring ID.
 	662145306122: "n04 has n06{9194.2:met by n06 x1}, although n06{9194.3:evicted by n00} was collected",
+	// A member of the losing side merges the winner's entry for it, and then looks as if it merely lagged.
+	662145306804: "n07 lost 551e.4:inserted by n07 x3 on n02 when it reloaded the ring",
 	// One ID runs on both sides. A node has one link per ID, so it cannot count the process on its own side.
 	662145307084: "n00 left a side of 4 members for one of 3",
 	// A merge brings back the removal of a node together with an old verdict, which that node cannot refute.

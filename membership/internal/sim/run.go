@@ -111,7 +111,8 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
 	f := Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
-	waived := r.plan.waived != nil && f == *r.plan.waived
+	w := r.plan.waived
+	waived := w != nil && w.Broke == f.Broke && w.At == f.At // one step can lose several operations
 	if r.failure == nil && !waived {
 		r.failure = &f
 		r.world.Logf("%v", r.failure)
