@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -206,24 +207,37 @@ var errLedger = errors.New("transfers did not take effect exactly once")
 // audit waits for the queue to empty, and then checks the transfers and the documents. It reads the
 // store, because a call would give an entity the chance to repair its alarm or its document.
 func (w *workload) audit(t *testing.T) error {
-	store := w.store.(fullStore)
-	pause(t.Context(), 40*time.Second) // for the longest delay
-	if err := w.awaitEmptyQueue(t.Context()); err != nil {
-		return err
+	accounts, err := w.awaitAccounts(t.Context())
+	holds := func(a account) bool { return !a.Held.At.IsZero() }
+	if slices.ContainsFunc(slices.Collect(maps.Values(accounts)), holds) {
+		// A message that was delivered late has set an alarm, which the backlog omits until it is due.
+		accounts, err = w.awaitAccounts(t.Context())
 	}
-	page, err := scanAll(t.Context(), store.Scan)
 	if err != nil {
 		return err
+	}
+	return errors.Join(w.auditTransfers(accounts), w.auditJobs(t.Context()), w.auditDocuments(t.Context(), accounts))
+}
+
+// awaitAccounts returns all accounts, after the longest delay and once the backlog is empty.
+func (w *workload) awaitAccounts(ctx context.Context) (map[string]account, error) {
+	pause(ctx, 40*time.Second)
+	if err := w.awaitEmptyQueue(ctx); err != nil {
+		return nil, err
+	}
+	page, err := scanAll(ctx, w.store.(fullStore).Scan)
+	if err != nil {
+		return nil, err
 	}
 	accounts := make(map[string]account)
 	for _, e := range page {
 		var a account
 		if err := wire.Unmarshal(e.State, &a); err != nil {
-			return err
+			return nil, err
 		}
 		accounts[e.Key] = a
 	}
-	return errors.Join(w.auditTransfers(accounts), w.auditJobs(t.Context()), w.auditDocuments(t.Context(), accounts))
+	return accounts, nil
 }
 
 // auditJobs checks that forwarding has left no record. Only a wrapped store gets one for every commit.
