@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -397,6 +398,55 @@ func TestOutageOfTheStoreMakesNoSuspects(t *testing.T) {
 			b.wantBalance("k"+strconv.Itoa(i), 1)
 		}
 	})
+}
+
+// A lease whose reply is lost expires too, although no handler has started.
+func TestLostRepliesToLeasesAreNoCrashes(t *testing.T) {
+	sources := map[string]func(b *bank) (effect int){
+		"message": func(b *bank) int {
+			_, err := b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
+				deposit.SendAt(tx, "dst", 1, time.Now().Add(5*time.Second))
+				return nil, nil
+			})
+			if err != nil {
+				b.t.Fatal(err)
+			}
+			return 1
+		},
+		"alarm": func(b *bank) int { b.remind("dst", 5*time.Second); return 1000 },
+	}
+	paths := map[string]func(*faultyStore) *faultyStore{"native": (*faultyStore).link, "adapter": (*faultyStore).adapter}
+	for source, send := range sources {
+		for path, connect := range paths {
+			t.Run(source+","+path, func(t *testing.T) {
+				withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+					const losses = 6 // more than the crashes that park a row
+					s := connect(b.store)
+					b.restart("n1", s)
+					effect := send(b)
+					var lost atomic.Int32
+					s.around(func(ctx context.Context, op storeOp, run func() error) error {
+						err := run()
+						if op.name == opChange && b.hasLeasedRow(ctx) && lost.Add(1) <= losses {
+							return io.ErrUnexpectedEOF
+						}
+						return err
+					})
+					elapse(10 * time.Minute)
+					if rows := b.parkedRows("account"); len(rows) > 0 || lost.Load() < losses {
+						t.Fatalf("got the parked rows %+v after %d leases, want none after at least %d", rows, lost.Load(), losses)
+					}
+					b.wantBalance("dst", effect)
+				})
+			})
+		}
+	}
+}
+
+// hasLeasedRow reports whether an attempt counts against a row of the queue.
+func (b *bank) hasLeasedRow(ctx context.Context) bool {
+	rows, _, err := b.store.ReadQueue(ctx, "")
+	return err == nil && slices.ContainsFunc(rows, func(m entity.Message) bool { return m.Kind == "account" && m.Attempts > 0 })
 }
 
 func (b *bank) pause(paused bool) {

@@ -68,6 +68,8 @@ type Scheduler struct {
 	drops     drops
 	misses    misses
 	faults    faults
+
+	unconfirmed unconfirmed
 }
 
 // New returns a scheduler, which reads the queue once [Scheduler.Run] is called.
@@ -82,6 +84,7 @@ func New(c Config) *Scheduler {
 	s.courier = courier{config: &s.config, pending: make(map[string]*parcel)}
 	s.suspects.waiting = make(map[string]store.Row)
 	s.drops = make(drops)
+	s.unconfirmed = make(unconfirmed)
 	s.faults.byCode = make(map[string]fault)
 	return s
 }

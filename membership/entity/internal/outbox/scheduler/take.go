@@ -214,6 +214,10 @@ func (s *Scheduler) considerLocked(b *batch, header store.Row) queue.Verdict {
 		b.changes = append(b.changes, s.leaseChange(header, max(header.Attempts, 1)))
 		return queue.Taken
 	}
+	if undo := s.unconfirmed.take(header); undo != nil {
+		s.returnLocked(undo)
+		return queue.Ignored
+	}
 	if header.Status == store.StatusRunning || header.Crashes > 0 {
 		return s.considerSuspectLocked(b, header)
 	}
@@ -283,6 +287,9 @@ func (s *Scheduler) commit(b *batch) int {
 	p := s.router.Placement()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err != nil {
+		s.unconfirmed.add(b, time.Now())
+	}
 	for _, row := range rows {
 		held := lease{due: row.Due, attempts: row.Attempts, expires: expires}
 		name := placeName(&row.Message)
@@ -332,6 +339,7 @@ func (s *Scheduler) noteChangedLocked(row store.Row, held lease) {
 func (s *Scheduler) startLeasedLocked(p *route.Placement, r *record, began time.Time) {
 	r.added, r.failures, r.local = time.Now(), r.Attempts-1, s.owns(p, r.Key)
 	s.inbox.remove(r.ID)
+	delete(s.unconfirmed, placeName(&r.Message))
 	s.addLocked(r)
 	taker, _ := p.QueueRing(s.config.StoreID).Owner(r.Key)
 	moved := taker != s.router.Cluster().ID() && s.config.Queue.HasLeases()

@@ -66,6 +66,7 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.misses.prune(now)
+	s.unconfirmed.prune(now)
 	heads := s.headsLocked()
 	room := s.room()
 	for l, head := range heads {

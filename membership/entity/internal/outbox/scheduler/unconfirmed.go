@@ -1,0 +1,49 @@
+package scheduler
+
+import (
+	"maps"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// unconfirmedMemory is how long after the end of an unconfirmed lease the search may take to offer its row.
+const unconfirmedMemory = 10 * time.Minute
+
+// unconfirmed holds the leases whose statements have failed, by placeName. The store may have applied them.
+// Such a lease expires without a run, and must not make its row a suspect.
+type unconfirmed map[string]unconfirmedLease
+
+type unconfirmedLease struct {
+	origin store.Row // the header before the lease
+	until  time.Time
+}
+
+// add records the leases of a batch whose outcome is unknown.
+func (u unconfirmed) add(b *batch, now time.Time) {
+	var longest time.Duration
+	for _, c := range b.changes {
+		longest = max(longest, c.Delay)
+	}
+	for name, p := range b.places {
+		u[name] = unconfirmedLease{origin: p.header, until: now.Add(longest + unconfirmedMemory)}
+	}
+}
+
+// take returns the ending that undoes the expired lease of a row, or nil unless that lease is a recorded one.
+func (u unconfirmed) take(header store.Row) *ending {
+	name := placeName(&header.Message)
+	l, found := u[name]
+	delete(u, name)
+	follows := header.Attempts == l.origin.Attempts+1 && header.Crashes == l.origin.Crashes
+	if !found || !follows || header.Status != store.StatusRunning {
+		return nil
+	}
+	expired := lease{due: header.Due, attempts: header.Attempts}
+	return &ending{record: &record{Message: header.Message, origin: l.origin, lease: expired, failures: l.origin.Attempts}}
+}
+
+// prune forgets the leases whose rows have not been offered again.
+func (u unconfirmed) prune(now time.Time) {
+	maps.DeleteFunc(u, func(_ string, l unconfirmedLease) bool { return now.After(l.until) })
+}
