@@ -87,14 +87,19 @@ func (s *suspects) forget() {
 	s.order = nil
 }
 
-// considerSuspectLocked postpones or parks a due row that has been in a crash.
+// considerSuspectLocked postpones or parks a due row that has been in a crash. It returns one whose lease
+// has only lost its reply.
 func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
-	c := s.postponeChange(header)
-	expired := header.Status == store.StatusRunning
-	graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace)
-	switch {
-	case expired && time.Now().Before(graceEnds):
+	now, expired := time.Now(), header.Status == store.StatusRunning
+	if graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace); expired && now.Before(graceEnds) {
 		return queue.Ignored
+	}
+	if undo := s.unconfirmed.take(header, now); undo != nil {
+		s.returnLocked(undo)
+		return queue.Ignored
+	}
+	c := s.postponeChange(header)
+	switch {
 	case expired && header.Crashes+1 >= store.MaxCrashes:
 		c.Delay, c.Status, c.Crashes = store.ParkDelay, store.StatusParked, store.MaxCrashes
 		c.SetError, c.Error = true, policy.CrashedText

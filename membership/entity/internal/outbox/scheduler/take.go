@@ -214,10 +214,6 @@ func (s *Scheduler) considerLocked(b *batch, header store.Row) queue.Verdict {
 		b.changes = append(b.changes, s.leaseChange(header, max(header.Attempts, 1)))
 		return queue.Taken
 	}
-	if undo := s.unconfirmed.take(header); undo != nil {
-		s.returnLocked(undo)
-		return queue.Ignored
-	}
 	if header.Status == store.StatusRunning || header.Crashes > 0 {
 		return s.considerSuspectLocked(b, header)
 	}

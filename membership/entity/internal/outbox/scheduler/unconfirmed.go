@@ -7,8 +7,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// unconfirmedMemory is how long after the end of an unconfirmed lease the search may take to offer its row.
-const unconfirmedMemory = 10 * time.Minute
+const (
+	// unconfirmedMemory is how long after the end of an unconfirmed lease the search may take to offer its row.
+	unconfirmedMemory = 10 * time.Minute
+
+	// maxUnconfirmed limits the recorded leases, because a store that only reads fails one batch after another.
+	maxUnconfirmed = 16 * maxPage
+)
 
 // unconfirmed holds the leases whose statements have failed, by placeName. The store may have applied them.
 // Such a lease expires without a run, and must not make its row a suspect.
@@ -25,20 +30,25 @@ func (u unconfirmed) add(b *batch, now time.Time) {
 	for _, c := range b.changes {
 		longest = max(longest, c.Delay)
 	}
+	u.prune(now)
 	for name, p := range b.places {
+		if len(u) >= maxUnconfirmed {
+			return
+		}
 		u[name] = unconfirmedLease{origin: p.header, until: now.Add(longest + unconfirmedMemory)}
 	}
 }
 
 // take returns the ending that undoes the expired lease of a row, or nil unless that lease is a recorded one.
-func (u unconfirmed) take(header store.Row) *ending {
+// The offer of an unchanged row keeps the record, because the statement may still take effect.
+func (u unconfirmed) take(header store.Row, now time.Time) *ending {
 	name := placeName(&header.Message)
 	l, found := u[name]
-	delete(u, name)
 	follows := header.Attempts == l.origin.Attempts+1 && header.Crashes == l.origin.Crashes
-	if !found || !follows || header.Status != store.StatusRunning {
+	if !found || !follows || header.Status != store.StatusRunning || now.After(l.until) {
 		return nil
 	}
+	delete(u, name)
 	expired := lease{due: header.Due, attempts: header.Attempts}
 	return &ending{record: &record{Message: header.Message, origin: l.origin, lease: expired, failures: l.origin.Attempts}}
 }
