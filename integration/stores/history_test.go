@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -37,6 +38,7 @@ type operation struct {
 	key, event   string
 	call, result int64 // logical times
 	runs         int   // executions of the handler
+	rank         int   // of an unknown deletion: the number of those that began earlier
 	outcome      outcome
 	reply        reply
 }
@@ -121,12 +123,15 @@ func effective(ops []*operation) []porcupine.Operation {
 		seen.WriteString(op.reply.List)
 	}
 	var list []porcupine.Operation
+	deletions := 0
 	for _, op := range ops {
 		p := porcupine.Operation{Input: op, Call: op.call, Return: op.result}
 		switch {
 		case op.outcome == answered:
-		case op.outcome == unknown && op.event == opDelete && op.runs > 0,
-			op.outcome == unknown && op.event == opAppend && strings.Contains(seen.String(), entry(op.id)):
+		case op.outcome == unknown && op.event == opDelete && op.runs > 0:
+			p.Return, op.rank = math.MaxInt64, deletions
+			deletions++
+		case op.outcome == unknown && op.event == opAppend && strings.Contains(seen.String(), entry(op.id)):
 			p.Return = math.MaxInt64
 		default:
 			continue
@@ -136,17 +141,28 @@ func effective(ops []*operation) []porcupine.Operation {
 	return list
 }
 
-// model specifies one entity. Its state is the list and the latest token.
+// A modelState holds the list, the latest token, and the number of unknown deletions that have applied.
+type modelState struct {
+	reply
+	deletions int
+}
+
+// model specifies one entity. Unknown deletions are interchangeable once they have begun, so it applies
+// them only in that order.
 var model = porcupine.Model{
-	Init: func() any { return reply{} },
+	Init: func() any { return modelState{} },
 	Step: func(state, input, _ any) (bool, any) {
-		s, op := state.(reply), input.(*operation)
+		s, op := state.(modelState), input.(*operation)
 		ok := op.outcome == unknown || op.reply.List == s.List
 		switch op.event {
 		case opAppend:
 			s.List += entry(op.id)
 		case opDelete:
 			s.List = ""
+			if op.outcome == unknown {
+				ok = op.rank == s.deletions
+				s.deletions++
+			}
 		case opFence:
 			ok = ok && op.reply.Token > s.Token
 			s.Token = op.reply.Token
@@ -174,4 +190,22 @@ func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string
 		}
 	}
 	return b.String()
+}
+
+// Each unknown deletion may or may not have taken effect. The verdict must not need all combinations.
+func TestHistoryWithManyUnknownDeletions(t *testing.T) {
+	const deletions = 40
+	for _, emptied := range []int{deletions, deletions + 1} {
+		var h history
+		for range deletions {
+			h.handled(h.begin("k", opDelete))
+		}
+		for range emptied {
+			h.end(h.begin("k", opAppend), answered, reply{})
+		}
+		h.end(h.begin("k", opRead), answered, reply{})
+		if err := h.check(); emptied == deletions && err != nil || emptied > deletions && !errors.Is(err, errNotLinearizable) {
+			t.Errorf("%d deletions, and a list that is emptied %d times: got %v", deletions, emptied, err)
+		}
+	}
 }
