@@ -87,8 +87,8 @@ func (s *suspects) forget() {
 	s.order = nil
 }
 
-// considerSuspectLocked postpones or parks a due row that has been in a crash. It returns one whose lease
-// has only lost its reply.
+// considerSuspectLocked postpones or parks a due row that has been in a crash. If only the reply to
+// its lease was lost, it puts the row back in the queue instead.
 func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
 	now, expired := time.Now(), header.Status == store.StatusRunning
 	if graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace); expired && now.Before(graceEnds) {
