@@ -177,20 +177,27 @@ func (f *Facts) ContestsNotMember(from string, e *placement.Entry) bool {
 }
 
 // defendsPeers reports whether the entries hold an eviction of a live peer that this node contests.
-// Only a link with agreement shows that a peer is live, because records may come from an old disk.
-//
-// A node that has just resumed from its disk may share an outdated ring with that peer. It therefore
-// defends the peer only against a side that its table shows as out.
 func (f *Facts) defendsPeers(from string, entries []*placement.Entry) bool {
 	return slices.ContainsFunc(entries, func(e *placement.Entry) bool {
 		if e.Key() == from || !f.evictsMember(e) {
 			return false
 		}
-		if _, op := e.Winner(f.Policy); f.JustResumed && !f.opposes(from, op) {
-			return false
-		}
-		return f.Peer(e.Key()).Agreed && f.Claim(from, e).Action == Contest
+		_, op := e.Winner(f.Policy)
+		return f.vouchesFor(e.Key(), f.opposes(from, op)) && f.Claim(from, e).Action == Contest
 	})
+}
+
+// vouchesFor reports whether this node has enough evidence that a member is live to contest its eviction.
+// mutual reports whether this side has removed the sender of that eviction, or its author.
+func (f *Facts) vouchesFor(id string, mutual bool) bool {
+	peer := f.Peer(id)
+	if f.JustResumed {
+		// Its records may come from an old disk, and it may share an outdated ring with that member.
+		return mutual && peer.Agreed
+	}
+	// A new member has records before it has links. If it waited for agreement, it could merge the
+	// evictions of both sides, and then belong to neither.
+	return peer.Agreed || mutual && peer.Alive
 }
 
 // evictsMember reports whether merging e would evict another member.

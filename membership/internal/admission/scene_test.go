@@ -108,6 +108,13 @@ func (s *scene) evictThird() {
 	s.in.Entries = []*placement.Entry{s.op(s.table["third"], "third", placement.Evicted, "you")}
 }
 
+// mutualEviction makes the sender's entries evict another member, by an author that this node has evicted.
+func (s *scene) mutualEviction() {
+	s.table["fourth"] = s.op(nil, "fourth", placement.Met, "fourth")
+	s.decide("fourth", placement.Evicted)
+	s.in.Entries = []*placement.Entry{s.op(s.table["third"], "third", placement.Evicted, "fourth")}
+}
+
 // majority gives this node's side two of the three members.
 func (s *scene) majority() {
 	s.census.Most.Live, s.census.Least.Live, s.census.Settles = 2, 2, true

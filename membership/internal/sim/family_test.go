@@ -56,6 +56,18 @@ func TestDeploymentRegressions(t *testing.T) {
 	}
 }
 
+// A pod that starts as a partition heals meets both sides before its links have agreement. If it merged
+// the evictions of both, it would be on neither side, and could miscount the one that it ends up on (I25).
+func TestNewPodKeepsToOneSide(t *testing.T) {
+	plan := family(t, "deployment").Draw(93360251965)
+	for range testenv.Size(20, 200, 2000) {
+		if _, failure := sim.Play(plan, nil); failure != nil {
+			t.Error(failure)
+		}
+		plan.Seed++ // another timing
+	}
+}
+
 func TestDatabaseRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a pod that only one side knows evicts its host":    543616426955,
@@ -86,6 +98,7 @@ func TestForkRegressions(t *testing.T) {
 		"a member of the side was foreign until a merge":        999697683453,
 		"a former member's new ring has evicted a duplicate":    409691054820,
 		"a removed node reaches only the other side":            662145308748,
+		"a merge brings back a removal and an old verdict":      662145312370,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

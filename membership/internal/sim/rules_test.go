@@ -32,7 +32,7 @@ var directed = []struct {
 	{"Tombstone/forgotten", "deployment", 51, ""},
 	{"Claim/removal-by-evicted", "forks", 369, "21,30"},
 	{"Claim/own-side", "deployment", 68, "1,3,8,9,10,11,13,16,17,18,19,20,21,22,29"},
-	{"ContestEntries/puts-out", "deployment", 676, "2,3,4,5,6,12,19"},
+	{"ContestEntries/puts-out", "forks", 873, "0,1,2,3,4,5,6,7,9,11,12,13,15,16,20"},
 	{"ContestEntries/evicts-peer", "deployment", 10, "0,1,2,3,4"},
 	{"ContestEntries/just-moved", "deployment", 68, "11,13,14,16,17,19,20"},
 	{"ContestInvitation/evicts-peer", "deployment", 51, "0,4,10,12,13"},
