@@ -27,6 +27,7 @@ type Facts struct {
 	Readmit  bool // It is configured to rejoin after an eviction.
 
 	JustResumed bool // It has just resumed a ring from its disk, which may be an old backup.
+	JustJoined  bool // It has just become a member, and has fresh records, but may lack its links.
 	JustMoved   bool // It has just changed sides, and may lack the links to its new side.
 }
 

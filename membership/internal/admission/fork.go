@@ -196,8 +196,8 @@ func (f *Facts) vouchesFor(id string, mutual bool) bool {
 		return mutual && peer.Agreed
 	}
 	// A new member has records before it has links. If it waited for agreement, it could merge the
-	// evictions of both sides, and then belong to neither.
-	return peer.Agreed || mutual && peer.Alive
+	// evictions of both sides, and then belong to neither. The records of an older member may lag.
+	return peer.Agreed || mutual && f.JustJoined && peer.Alive
 }
 
 // evictsMember reports whether merging e would evict another member.

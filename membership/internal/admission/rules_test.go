@@ -236,7 +236,7 @@ var decisions = []struct {
 		{"incomplete", admission.Ignore, 0, func(s *scene) { s.incomplete(); s.senderEpoch(epoch(1)) }},
 		{"older-release", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(evicted); s.in.Explicit = true; delete(s.peers, "you") }},
 		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.majority(); s.evictThird(); s.peers["third"] = admission.Peer{Agreed: true} }},
-		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction() }},
+		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction(); s.JustJoined = true }},
 		{"puts-out", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
 		{"puts-out", admission.Accept, 0, func(s *scene) { s.claim(evicted) }},
 		{"collected", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted); s.senderEpoch(epoch(1, s.in.Peer)); s.in.Peer = nil }},
@@ -254,10 +254,12 @@ var decisions = []struct {
 	}, []row{
 		{"puts-out", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
 		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.majority(); s.evictThird(); s.peers["third"] = admission.Peer{Agreed: true} }},
-		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction() }},
+		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction(); s.JustJoined = true }},
 		{"just-moved", admission.Ignore, 0, func(s *scene) { s.evictThird(); s.JustMoved = true }},
-		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.JustResumed = true }},
-		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.peers["third"] = admission.Peer{Seen: true} }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction() }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.JustJoined, s.JustResumed = true, true }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.JustJoined = true; delete(s.peers, "third") }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.majority(); s.evictThird(); s.JustJoined = true }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.majority(); s.evictThird() }},
 		{"harmless", admission.Accept, 0, func(s *scene) {
 			s.majority()

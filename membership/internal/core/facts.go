@@ -13,7 +13,7 @@ import (
 // finds them.
 const restoreGrace = 30
 
-// linkGrace is the number of Periods that a node has, after changing sides, to link to its new side.
+// linkGrace is the number of Periods that a node has, after joining a ring or changing sides, to link to its members.
 const linkGrace = 5
 
 // facts gathers the input of the rules. It is valid until the node changes.
@@ -23,7 +23,9 @@ func (n *Node) facts(now time.Time) *admission.Facts {
 		View: view{n}, Observer: n.cfg.Observer, ID: r.ID, Ring: r.Ring, Epoch: r.Epoch, Policy: r.Policy(), Past: n.past,
 		Alone: r.Alone(), Writing: r.Writing(), Leaving: n.leave != nil, StaysOut: n.StaysOut(), Full: r.Table.Len() >= r.Limit(),
 		Signed: r.Signed(), Readmit: n.cfg.AutoReadmit,
-		JustResumed: n.resumed && n.startedRecently(now), JustMoved: now.Before(n.changedSides.Add(linkGrace * n.cfg.Period)),
+		JustResumed: n.resumed && n.startedRecently(now),
+		JustJoined:  now.Before(n.joined.Add(linkGrace * n.cfg.Period)),
+		JustMoved:   now.Before(n.changedSides.Add(linkGrace * n.cfg.Period)),
 	}
 }
 

@@ -3,7 +3,9 @@ package core_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -119,6 +121,40 @@ func TestSideDoesNotCountReplacedMembers(t *testing.T) {
 	}
 	w.run(2 * time.Minute)
 	w.agree("a:1 b:1 c:1 d:1 x:1 y:1 z:1", "a", "b", "c", "d", "x", "y", "z")
+}
+
+// A node misses the eviction of a dead member, and learns first that the author was removed. In a sparse mesh,
+// its record still shows that member as alive. That is not a fork.
+func TestLaggingNodeIsNotAFork(t *testing.T) {
+	const lagging, dead, author = "n03", "n11", "n17"
+	for seed := range uint64(4) {
+		w := newWorld(t, core.Config{Durable: true})
+		w.rng = rand.New(rand.NewPCG(seed, 7))
+		for i := range 24 {
+			w.fresh(fmt.Sprintf("n%02d", i))
+		}
+		for _, name := range w.names[1:] {
+			w.must(w.meet(name, "n00"))
+		}
+		w.run(10 * time.Second)
+
+		w.kill(dead)
+		w.partition([]string{lagging})
+		w.run(time.Second)
+		w.must(w.evict(author, dead))
+		w.run(time.Second)
+		w.kill(author)
+		w.must(w.remove(lagging, author))
+		w.partition()
+		w.run(90 * time.Second)
+
+		if w.count(lagging, effect.Ousted, lagging) > 0 {
+			t.Errorf("seed %d: the lagging node gave up its ring", seed)
+		}
+		if strings.Contains(w.ring(lagging), dead) {
+			t.Errorf("seed %d: the lagging node has not merged the eviction", seed)
+		}
+	}
 }
 
 func TestMeetingMergesAFork(t *testing.T) {

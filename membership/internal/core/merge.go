@@ -69,6 +69,9 @@ func (n *Node) entryChanged(now time.Time, old, cur *placement.Entry, was, is bo
 		if _, op := old.Winner(n.replica.Policy()); was && !is {
 			n.weight = op.Weight
 		}
+		if is && !was {
+			n.joined = now
+		}
 		n.followAdmission(now, out)
 	case is && !was:
 		n.mesh.Entered(now, cur.Key(), out)

@@ -50,6 +50,7 @@ type stay struct {
 	notifier   string // the peer that reported that
 	changing   bool   // the node wrote the tombstone itself; see [Node.changeSides]
 
+	joined       time.Time          // when it last became a member
 	changedSides time.Time          // when it last gave up its ring for the larger side of a fork
 	weight       uint16             // its weight before it was removed, for readmission; 0: Config.Weight
 	staysOut     bool               // it must not rejoin automatically
