@@ -43,8 +43,8 @@ func (f *Facts) catchUpUnrelated(in Invitation) Verdict {
 
 // catchUpRelated is CatchUp for a later epoch of this ring.
 func (f *Facts) catchUpRelated(in Invitation) Verdict {
-	switch mine := f.LastEntry(in.From); {
-	case placement.Fenced(mine, in.Self) && binds(mine, f.Epoch.Number(), in.Self, in.Epoch):
+	switch {
+	case f.fences(in):
 		return rule("fenced", Fence)
 	case f.adopted(in):
 		return rule("adopted", Adopt)
@@ -67,6 +67,16 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		return rule("readmitted", Discard)
 	}
 	return rule("forgotten", DropOut)
+}
+
+// fences reports whether the sender of an invitation must merge a tombstone before this node follows it.
+// That must be one that it would merge, or neither node would ever move.
+func (f *Facts) fences(in Invitation) bool {
+	tomb := f.LastEntry(in.From)
+	if !placement.Fenced(tomb, in.Self) || !binds(tomb, f.Epoch.Number(), in.Self, in.Epoch) {
+		return false
+	}
+	return in.Peer.Present(f.Policy) || !mootClaim(tomb, f.Epoch.Number(), in.Self, in.Epoch, f.Policy)
 }
 
 // follows reports whether a later epoch is a child or a sibling of the node's own.

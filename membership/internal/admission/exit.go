@@ -39,9 +39,21 @@ func (f *Facts) Exit(from string, exit *placement.Entry, exitEpoch uint64) (v Ve
 	return rule("exit", Merge)
 }
 
-// ExitPart returns the part of a reported exit that a member merges. In another epoch, the operations that
-// have lost against the exit may be ones whose tombstones are gone. They are omitted, unless the exit needs them.
+// ExitPart returns the part of an exit that a node merges. In another epoch, the operations that have lost
+// against the exit may be ones whose tombstones are gone. They are omitted, unless the exit needs them.
 func (f *Facts) ExitPart(exit *placement.Entry, exitEpoch uint64) *placement.Entry {
+	if exitEpoch == f.Ring.Epoch {
+		return exit
+	}
+	mine, part := f.Entry(exit.Key()), tombstonesOf(exit)
+	if placement.Merge(mine, part).Present(f.Policy) && !placement.Merge(mine, exit).Present(f.Policy) {
+		return exit
+	}
+	return part
+}
+
+// tombstonesOf returns the tombstones in an exit, or the whole exit if they cannot be separated from it.
+func tombstonesOf(exit *placement.Entry) *placement.Entry {
 	tombs := make(map[string]bool)
 	for dot, op := range exit.Ops() {
 		if op.Kind == placement.Tomb {
@@ -49,14 +61,10 @@ func (f *Facts) ExitPart(exit *placement.Entry, exitEpoch uint64) *placement.Ent
 		}
 	}
 	wroteTomb := func(actor string) bool { return tombs[actor] }
-	if exitEpoch == f.Ring.Epoch || len(tombs) == 0 || !exit.Separable(wroteTomb) {
+	if len(tombs) == 0 || !exit.Separable(wroteTomb) {
 		return exit
 	}
-	part := exit.Only(wroteTomb)
-	if placement.Merge(f.Entry(exit.Key()), part).Present(f.Policy) {
-		return exit
-	}
-	return part
+	return exit.Only(wroteTomb)
 }
 
 // NotMember decides whether a node considers a member's claim that it is out.
@@ -82,13 +90,8 @@ func (f *Facts) NotMember(from string, m *message.NotMember) (v Verdict) {
 // it as out.
 func (f *Facts) Tombstone(from string, tomb *placement.Entry, epoch uint64) (v Verdict) {
 	defer f.Observer.Note("Tombstone", &v)
-	// The sender of such a tombstone fences this node until it has merged it; see the rule "fenced"
-	// of CatchUp. That includes a sender in a sibling epoch.
-	recent := epoch < f.Ring.Epoch && message.Collections(epoch)+1 >= message.Collections(f.Ring.Epoch)
-	uncollected := epoch == f.Ring.Epoch || recent && f.Epoch.Tomb(f.ID) == nil
 	switch own := f.own(); {
-	case !uncollected && !f.present(from) && !f.putsOut(tomb):
-		// It would change nothing, but may hold operations whose tombstones are gone.
+	case !f.present(from) && mootClaim(tomb, epoch, own, f.Epoch, f.Policy):
 		return rule("moot", Ignore)
 	case epoch != f.Ring.Epoch && !tomb.Supersedes(own) && own.Present(f.Policy):
 		// The ring forgot the node before it wrote tomb, so the old entry must not come back.
@@ -186,4 +189,14 @@ func binds(tomb *placement.Entry, tombEpoch uint64, own *placement.Entry, ownEpo
 func moot(exit *placement.Entry, exitEpoch uint64, listing *placement.Entry, epoch uint64, p placement.Policy) bool {
 	merged := placement.Merge(listing, exit)
 	return exitEpoch != epoch && merged != listing && merged.Present(p)
+}
+
+// mootClaim reports whether a node that is in epoch ownEpoch, and has the entry own, ignores a tombstone from
+// a sender that it does not list. The tombstone would change nothing, but may hold operations whose own
+// tombstones are gone. The sender applies the same test, because it must not wait for the node to merge it.
+func mootClaim(tomb *placement.Entry, tombEpoch uint64, own *placement.Entry, ownEpoch *message.Epoch, p placement.Policy) bool {
+	current := ownEpoch.Number()
+	recent := tombEpoch < current && message.Collections(tombEpoch)+1 >= message.Collections(current) // or a sibling
+	uncollected := tombEpoch == current || recent && ownEpoch.Tomb(tomb.Key()) == nil
+	return !uncollected && placement.Merge(own, tomb).Present(p)
 }

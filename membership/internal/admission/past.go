@@ -63,14 +63,23 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 		ids := slices.Concat(last.RingIDs, x.RingIDs)
 		slices.Sort(ids)
-		last = Exit{placement.Merge(last.Own, x.Own), slices.Compact(ids), epoch}
+		earlier := x.Own
+		if x.Epoch != epoch {
+			// The merged exit has one epoch, in which the other operations would pass for current ones.
+			earlier = tombstonesOf(earlier)
+		}
+		last = Exit{placement.Merge(last.Own, earlier), slices.Compact(ids), epoch}
 	}
 	if last.Own != nil {
 		exits = append(exits, last)
 	} else {
 		epoch = p.Epoch
 	}
-	return Past{Own: placement.Merge(own, p.Own), RingIDs: all, Epoch: epoch, Exits: exits, ring: p.ring.With(all)}
+	next := Past{RingIDs: all, Epoch: epoch, Exits: exits, ring: p.ring.With(all)}
+	for _, x := range exits {
+		next.Own = placement.Merge(next.Own, x.Own)
+	}
+	return next
 }
 
 // Left reports whether the node has been in a ring, and came out of it.

@@ -202,6 +202,8 @@ var decisions = []struct {
 		{"not-merging", admission.Ignore, 0, func(s *scene) { s.senderIn(2); s.senderEpoch(epoch(1)); s.in.Meeting = false }},
 		{"unrelated", admission.Adopt, 0, func(s *scene) { s.senderIn(2); s.senderEpoch(epoch(3)) }},
 		{"fenced", admission.Fence, 0, func(s *scene) { s.senderEpoch(epoch(1)); s.decide("you", removed) }},
+		{"fenced", admission.Fence, 0, func(s *scene) { s.overruledEviction(); s.senderEpoch(epoch(2)) }},
+		{"fenced", admission.Fence, 0, func(s *scene) { s.overruledEviction(); s.senderEpoch(epoch(1)); s.in.Peer = nil }},
 		{"adopted", admission.Adopt, 0, func(s *scene) {
 			s.senderEpoch(epoch(3))
 			s.in.Reserved[0] = s.write(nil, message.RingIDKey(1), admission.Adoption{To: 3 << 32}.Op("you"))
@@ -214,6 +216,7 @@ var decisions = []struct {
 		{"lagging", admission.Reload, 0, func(s *scene) { s.senderEpoch(epoch(2)) }},
 		{"readmitted", admission.Discard, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.claim(inserted) }},
 		{"readmitted", admission.Discard, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.in.Peer, s.in.Explicit = nil, true }},
+		{"forgotten", admission.DropOut, 0, func(s *scene) { s.overruledEviction(); s.senderEpoch(epoch(2)); s.in.Peer = nil }},
 		{"forgotten", admission.DropOut, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.in.Peer = nil }},
 	}},
 	{"Claim", func(s *scene) admission.Verdict {
@@ -451,11 +454,30 @@ func TestExitPart(t *testing.T) {
 		{"another epoch", 1, joined, exit, tomb},
 		{"an earlier release", 1, joined, unrecorded, unrecorded},
 		{"only the join supersedes the listing", 1, insertion, rejoined, rejoined},
+		{"the exit loses anyway", 1, s.op(nil, "you", inserted, "me"), exit, tomb},
 	}
 	for _, tt := range tests {
 		s.table["you"] = tt.listing
 		if got := s.ExitPart(tt.exit, epoch(tt.collections).ID); got.Hash() != tt.want.Hash() {
 			t.Errorf("%s: got %d operations, want %d", tt.name, got.Len(), tt.want.Len())
+		}
+	}
+}
+
+// Two exits from one ring share the epoch of the later one, so an earlier epoch's other operations must go.
+func TestPastKeepsOnlyTombstonesOfAnEarlierEpoch(t *testing.T) {
+	s := newScene()
+	leave := placement.Op{Reason: left, By: "me"}
+	joined := s.table["me"]
+	tomb := s.write(joined, "me", leave.Superseding(joined))
+	first := placement.Merge(tomb, s.op(nil, "me", inserted, "you"))
+	second := s.op(nil, "me", removed, "you")
+	for collections, want := range map[uint64]*placement.Entry{1: first, 2: tomb} {
+		past := admission.Past{}.With(first, s.in.Reserved, epoch(1).ID)
+		past = past.With(second, s.in.Reserved, epoch(collections).ID)
+		want = placement.Merge(want, second)
+		if got := past.Entry(s.Ring, nil); got.Hash() != want.Hash() || past.Own.Hash() != want.Hash() {
+			t.Errorf("after %d collections: got %d operations, and %d in all; want %d", collections, got.Len(), past.Own.Len(), want.Len())
 		}
 	}
 }

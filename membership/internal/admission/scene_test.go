@@ -115,6 +115,12 @@ func (s *scene) mutualEviction() {
 	s.in.Entries = []*placement.Entry{s.op(s.table["third"], "third", placement.Evicted, "fourth")}
 }
 
+// overruledEviction gives this node an eviction of the sender, which has lost against a later insertion.
+func (s *scene) overruledEviction() {
+	s.decide("you", placement.Evicted)
+	s.table["you"] = placement.Merge(s.table["you"], s.op(nil, "you", placement.Inserted, "third"))
+}
+
 // majority gives this node's side two of the three members.
 func (s *scene) majority() {
 	s.census.Most.Live, s.census.Least.Live, s.census.Settles = 2, 2, true

@@ -74,9 +74,11 @@ func (n *Node) sendExit(to string, ring message.Identity, listing *placement.Ent
 
 // mergeExit applies the node's exit from a ring that its current one has merged with.
 func (n *Node) mergeExit(now time.Time, out *effect.Output) {
-	switch n.facts(now).Return().Action {
+	f := n.facts(now)
+	switch f.Return().Action {
 	case admission.Merge:
-		n.take(now, n.past.Entry(n.replica.Ring, nil), message.PassAll, "", out)
+		exit := f.ExitPart(f.Past.Entry(f.Ring, nil), f.Past.ExitEpoch(f.Ring, nil))
+		n.take(now, exit, message.PassAll, "", out)
 	case admission.ForgetExit:
 		n.past = n.past.Without(n.replica.Ring, nil)
 		n.saveLater(now, 0)

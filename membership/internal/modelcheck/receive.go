@@ -187,9 +187,10 @@ func (w *world) join(i uint8, ringIDs uint16) {
 
 // mergeExit applies a node's exit from a ring that its current one has merged with.
 func (w *world) mergeExit(i uint8) {
-	switch w.factsOf(i).Return().Action {
+	f := w.factsOf(i)
+	switch f.Return().Action {
 	case admission.Merge:
-		w.take(i, w.s.node[i].past)
+		w.take(i, w.entry(f.ExitPart(f.Past.Own, f.Past.Epoch)))
 	case admission.ForgetExit:
 		w.forgetExit(i)
 	}

@@ -99,6 +99,10 @@ func TestForkRegressions(t *testing.T) {
 		"a former member's new ring has evicted a duplicate":    409691054820,
 		"a removed node reaches only the other side":            662145308748,
 		"a merge brings back a removal and an old verdict":      662145312370,
+		"a side insists on a tombstone that the other ignores":  60415728402,
+		"a side with a removal follows the other":               60415731852,
+		"a node merges its exit in a later epoch":               60415736122,
+		"it then changes sides, and reports both exits":         60415725019,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

@@ -9,6 +9,7 @@ var knownForks = map[uint64]string{
 	662145306804: "n07 lost 551e.4:inserted by n07 x3 on n02 when it reloaded the ring",
 	// One ID runs on both sides. A node has one link per ID, so it cannot count the process on its own side.
 	662145307084: "n00 left a side of 4 members for one of 3",
+	60415741043:  "n02 left a side of 4 members for one of 3",
 }
 
 // known reports whether a failure is listed, and its plan runs to the end without any other violation.
