@@ -230,29 +230,39 @@ func (c config) compare(stdout, stderr io.Writer) (report.Report, error) {
 		fmt.Fprintf(stderr, "%5.0fs %s\n", time.Since(start).Seconds(), fmt.Sprintf(format, args...))
 	}
 	var errs []error
+	var complete []report.Row
 	for _, g := range c.groups {
-		rows, err := c.measure(g, logf)
+		rows, failed, err := c.measure(g, logf)
 		errs = append(errs, err)
 		r.Rows = append(r.Rows, rows...)
 		r.Caveats[g.Name] = g.Caveats
+		for _, row := range rows {
+			if !failed[row.Table] {
+				complete = append(complete, row)
+			}
+		}
 	}
 	logf("done")
 	r.Machine.LoadAfter = report.Load()
-	err := errors.Join(errs...)
-	if err != nil {
-		c.md = "" // keep the old tables instead of writing partial ones
+	errs = append(errs, c.print(r, stdout))
+	if c.md != "" {
+		published := r
+		published.Rows = complete // keep an old table instead of writing a partial one
+		errs = append(errs, writeDoc(c.md, published))
 	}
-	return r, errors.Join(c.write(r, stdout), err)
+	return r, errors.Join(errs...)
 }
 
 // measure runs the benchmarks of g that match -run. A failure of one does not stop the others.
-func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row, error) {
+// It returns their rows, and the tables in which a benchmark failed.
+func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row, map[string]bool, error) {
 	works := g.Works(report.Env{Count: c.count, Quick: c.quick, Nodes: c.nodes, JoinRate: c.joins, Logf: logf})
 	if g.Done != nil {
 		defer g.Done()
 	}
 	var all []report.Row
 	var errs []error
+	failed := make(map[string]bool)
 	for _, w := range works {
 		if !c.match.MatchString(w.Name) {
 			continue
@@ -261,6 +271,7 @@ func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row
 		rows, err := w.Run()
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %s: %w", g.Name, w.Name, err))
+			failed[w.Table] = true
 			logf("  %v", err)
 		}
 		for i := range rows {
@@ -269,7 +280,7 @@ func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row
 		}
 		all = append(all, rows...)
 	}
-	return all, errors.Join(errs...)
+	return all, failed, errors.Join(errs...)
 }
 
 // readDoc returns the contents of the Markdown file for the tables, and creates the file if needed. It is called before the run,
@@ -290,22 +301,25 @@ func readDoc(path string) (string, error) {
 	return string(data), nil
 }
 
-func (c config) write(r report.Report, stdout io.Writer) error {
-	if c.md != "" {
-		doc, err := readDoc(c.md)
-		if err != nil {
-			return err
-		}
-		if doc, err = r.Splice(doc); err != nil {
-			return fmt.Errorf("-md: %s: %w", c.md, err)
-		}
-		if err := r.WriteData(filepath.Dir(c.md)); err != nil {
-			return fmt.Errorf("-md: %w", err)
-		}
-		if err := os.WriteFile(c.md, []byte(doc), 0o644); err != nil {
-			return fmt.Errorf("-md: %w", err)
-		}
+// writeDoc writes the tables of r into a Markdown file, and their data next to it.
+func writeDoc(path string, r report.Report) error {
+	doc, err := readDoc(path)
+	if err != nil {
+		return err
 	}
+	if doc, err = r.Splice(doc); err != nil {
+		return fmt.Errorf("-md: %s: %w", path, err)
+	}
+	if err := r.WriteData(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("-md: %w", err)
+	}
+	if err := os.WriteFile(path, []byte(doc), 0o644); err != nil {
+		return fmt.Errorf("-md: %w", err)
+	}
+	return nil
+}
+
+func (c config) print(r report.Report, stdout io.Writer) error {
 	if c.json {
 		return r.JSON(stdout)
 	}

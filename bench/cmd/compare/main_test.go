@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/flood"
 	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
+	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
 // The test binary also serves as the helper process of a benchmark.
@@ -305,5 +307,28 @@ func TestUnwritableDocumentIsRefusedFirst(t *testing.T) {
 	code, stdout, stderr := command("-md", filepath.Join(t.TempDir(), "no", "such", "folder.md"))
 	if code != exitFailed || stdout != "" || strings.Contains(stderr, "building") || !strings.Contains(stderr, "folder.md") {
 		t.Errorf("status %d, stdout %q, stderr %q, want 1 and nothing measured", code, stdout, stderr)
+	}
+}
+
+// A failed benchmark must neither leave a partial table, nor discard the other tables of a long run.
+func TestFailureOmitsOnlyItsTable(t *testing.T) {
+	errBroken := errors.New("broken")
+	work := func(name, table string, err error) report.Work {
+		run := func() ([]report.Row, error) { return []report.Row{report.NewRow(name, "")}, err }
+		return report.Work{Name: name, Table: table, Run: run}
+	}
+	group := report.Group{Name: "g", Works: func(report.Env) []report.Work {
+		return []report.Work{work("first half", "a", nil), work("second half", "a", errBroken), work("whole", "b", nil)}
+	}}
+	c := config{groups: []report.Group{group}, match: regexp.MustCompile(""), md: filepath.Join(t.TempDir(), "g.md")}
+	var stdout strings.Builder
+	if _, err := c.compare(&stdout, io.Discard); !errors.Is(err, errBroken) {
+		t.Errorf("got error %v, want %v", err, errBroken)
+	}
+	if doc, _ := readDoc(c.md); !strings.Contains(doc, "| whole |") || strings.Contains(doc, "half") {
+		t.Errorf("got the document\n%s\nwant only the complete table", doc)
+	}
+	if !strings.Contains(stdout.String(), "first half") {
+		t.Errorf("the output lacks a measured row:\n%s", &stdout)
 	}
 }

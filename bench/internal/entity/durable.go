@@ -78,6 +78,8 @@ func (l load) table() string {
 	switch {
 	case l.mysql:
 		return mysqlTable
+	case l.baseline == francis:
+		return francisTable
 	case l.dormant:
 		return sparseTable
 	case l.document != withoutDocument:

@@ -13,6 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
+// francisTable names the table of the comparisons with francis.
+const francisTable = "francis"
+
 // startFrancis starts three hosts in local mode, which need no separate runtime.
 func (s *setup) startFrancis() (*counter, error) {
 	secret, prefix := []byte(rand.Text()+rand.Text()), s.table("francis")
