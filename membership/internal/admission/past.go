@@ -34,6 +34,15 @@ func (x Exit) concerns(ring message.Identity, listing *placement.Entry) bool {
 	return ring.SharesID(message.Identity{RingIDs: x.RingIDs}) || listing != nil && placement.Merge(x.Own, listing) == x.Own
 }
 
+// in returns the part of x that may be merged with an exit of the given epoch. The result has only that
+// epoch, in which the other operations of another would pass for current ones.
+func (x Exit) in(epoch uint64) *placement.Entry {
+	if x.Epoch == epoch {
+		return x.Own
+	}
+	return tombstonesOf(x.Own)
+}
+
 // Restored returns p with its derived fields. A saved state omits Exits if there is only one.
 func (p Past) Restored() Past {
 	p.ring = message.Identity{}.With(p.RingIDs)
@@ -63,12 +72,7 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 		ids := slices.Concat(last.RingIDs, x.RingIDs)
 		slices.Sort(ids)
-		earlier := x.Own
-		if x.Epoch != epoch {
-			// The merged exit has one epoch, in which the other operations would pass for current ones.
-			earlier = tombstonesOf(earlier)
-		}
-		last = Exit{placement.Merge(last.Own, earlier), slices.Compact(ids), epoch}
+		last = Exit{placement.Merge(last.Own, x.in(epoch)), slices.Compact(ids), epoch}
 	}
 	if last.Own != nil {
 		exits = append(exits, last)
@@ -87,9 +91,10 @@ func (p Past) Left(ring message.Identity) bool { return p.ring.SharesID(ring) }
 
 // Entry returns the node's last entry in a ring, or nil. The arguments are those of [Exit.concerns].
 func (p Past) Entry(ring message.Identity, listing *placement.Entry) (own *placement.Entry) {
+	epoch := p.ExitEpoch(ring, listing)
 	for _, x := range p.Exits {
 		if x.concerns(ring, listing) {
-			own = placement.Merge(own, x.Own)
+			own = placement.Merge(own, x.in(epoch))
 		}
 	}
 	return own

@@ -482,6 +482,27 @@ func TestPastKeepsOnlyTombstonesOfAnEarlierEpoch(t *testing.T) {
 	}
 }
 
+// The same holds for the exits from two rings that have merged since.
+func TestPastOfMergedRingsHasOnlyTombstonesOfAnEarlierEpoch(t *testing.T) {
+	s := newScene()
+	leave := placement.Op{Reason: left, By: "me"}
+	joined := s.table["me"]
+	tomb := s.write(joined, "me", leave.Superseding(joined))
+	first := placement.Merge(tomb, s.op(nil, "me", inserted, "you"))
+	second := s.op(nil, "me", removed, "you")
+	past := admission.Past{}.With(first, s.in.Reserved, epoch(1).ID)
+	s.senderIn(2)
+	past = past.With(second, s.in.Reserved, epoch(3).ID)
+
+	if got := past.Entry(s.Ring, nil); got.Hash() != first.Hash() {
+		t.Errorf("the first ring alone: got %d operations, want %d", got.Len(), first.Len())
+	}
+	s.Ring.RingIDs = []uint64{1, 2}
+	if got, want := past.Entry(s.Ring, nil), placement.Merge(tomb, second); got.Hash() != want.Hash() {
+		t.Errorf("both rings: got %d operations, want %d", got.Len(), want.Len())
+	}
+}
+
 func TestJustLeft(t *testing.T) {
 	s := newScene()
 	admitted := s.table["third"]
