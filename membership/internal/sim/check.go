@@ -268,14 +268,14 @@ func (r *Run) checkRecords(h *world.Host, v *view) {
 const patienceMax = 30 * second
 
 // checkDown checks that a member declares a running process down only with cause (I9): one of
-// the two had a recent fault, or a duplicate advertised another address. A member that had no
-// record of the node is exempt, because it only repeats an earlier verdict.
+// the two had a recent fault. A member that had no record of the node is exempt,
+// because it only repeats an earlier verdict.
 func (r *Run) checkDown(h *world.Host, e effect.Event) {
 	if _, known := r.views[h.Index].recs.Get(e.Node); !known || !r.sound(h) {
 		return
 	}
 	for _, o := range r.world.Hosts() {
-		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
+		if o.Node != e.Node || !r.sound(o) {
 			continue
 		}
 		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameRing(h, o)) {

@@ -40,7 +40,7 @@ func (r *Run) impersonate() {
 	switch {
 	case r.views[first.Index].node.Yields():
 		r.fail(OneProcess, "the first process of %s has given up its ID", first.Node)
-	case !in && !later.Alone():
+	case !in:
 		r.fail(OneProcess, "two processes have been the member %s for %v", first.Node, yieldsIn)
 	}
 }
@@ -50,7 +50,7 @@ func (r *Run) impersonate() {
 func (r *Run) supplant() {
 	hosts := r.world.Hosts()
 	old, replacement := hosts[0], hosts[len(hosts)-1]
-	if !r.plan.Hosts[replacement.Index].Duplicate || !old.Running() || len(r.slots) < 3 {
+	if !r.plan.Hosts[replacement.Index].Duplicate || len(r.slots) < 3 {
 		return
 	}
 	r.calm = false
@@ -68,7 +68,7 @@ func (r *Run) supplant() {
 	switch {
 	case admitted.Yields():
 		r.fail(OneProcess, "the replacement of %s has given up its ID to the evicted process", old.Node)
-	case !in && !evicted.Isolated() && !admitted.Isolated(): // this world's handshakes may lock out either
+	case !in && !evicted.Isolated(): // a process that all members reject does not serve
 		r.fail(OneProcess, "two processes have been the member %s for %v", old.Node, healsIn)
 	}
 }

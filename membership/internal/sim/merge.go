@@ -94,29 +94,24 @@ func (r *Run) checkExpulsion(h *world.Host, v *view, e effect.Event) {
 	}
 }
 
-// checkSides checks that only the smaller side of a fork gives up its ring (I25). It counts the running
-// members that are on the side of h, and not also on that of the sender. While only one side has evicted, every
-// member is on both, so those with the same table as h count too.
+// checkSides checks that only the smaller side of a fork gives up its ring (I25).
 func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
 	own, _ := v.entries.Get(h.Node)
 	yields := own.Present(v.policy) && (v.node.Alone() || v.node.Writing() && !v.writing)
 	if !yields {
 		return
 	}
-	yielder, sender := r.lastStanding(h), r.standingOf(r.cause.Node)
+	sender := r.standingOf(r.cause.Node)
 	side := make(map[string]bool)
 	for _, o := range r.members() {
 		rec, known := v.recs.Get(o.Node)
-		alive := known && rec.Status < liveness.Down && r.holdsID(o)
+		alive := known && rec.Status < liveness.Down
 		if e, _ := v.entries.Get(o.Node); !alive || !e.Present(v.policy) || o.Node == sender.node {
 			continue
 		}
-		member := r.lastStanding(o)
-		// A node that holds the evictions of both sides is on neither, and both contest it.
-		opposesSender := r.forked(sender, member) && len(r.expulsions(yielder, member)) == 0
-		if opposesSender || r.views[o.Index].placed == v.placed {
+		if r.sidesWith(o, h, sender) {
 			side[o.Node] = true
-			r.world.Logf("          h%d %s, in epoch %s, is on the side of %s", o.Index, o.Node, sayEpoch(member.epoch), h.Node)
+			r.world.Logf("          h%d %s, in epoch %s, is on the side of %s", o.Index, o.Node, sayEpoch(r.views[o.Index].epoch), h.Node)
 		}
 	}
 	if side[h.Node] = true; len(side) > int(m.Side.Live) {

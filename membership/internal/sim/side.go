@@ -77,7 +77,7 @@ func (r *Run) expulsions(a, b standing) (found []*written) {
 }
 
 // hitsSide reports whether an expulsion puts out a node, or a member through which it joined unseen by the
-// author. Every check takes its notion of a side from here.
+// author. Every check that tells the sides of a fork apart relies on it.
 //
 // The ledger decides this, and not the nodes' own findings. Listing each other proves nothing, because
 // each side may have inserted the other again.
@@ -128,6 +128,16 @@ func (r *Run) holdsID(h *world.Host) bool { return !r.views[h.Index].node.Yields
 // sameSide reports whether two members are in one ring, and on one side of it if it has forked.
 func (r *Run) sameSide(a, b *world.Host) bool {
 	return r.holdsID(a) && r.holdsID(b) && r.sameRing(a, b) && !r.forked(r.standing(a), r.standing(b))
+}
+
+// sidesWith reports whether, before the step that is being checked, o was on the side of h and not also on that
+// of an opponent. While only one side has evicted, every member is on both, so the same table as h counts too.
+func (r *Run) sidesWith(o, h *world.Host, opponent standing) bool {
+	member := r.lastStanding(o)
+	// A node that holds the evictions of both sides is on neither, and both contest it.
+	opposes := r.forked(opponent, member) && len(r.expulsions(r.lastStanding(h), member)) == 0
+	sameTable := r.views[o.Index].placed == r.views[h.Index].placed
+	return r.holdsID(o) && (opposes || sameTable)
 }
 
 // onSideOf reports whether a process with the given ID runs on the side of a member.

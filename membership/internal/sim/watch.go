@@ -243,7 +243,7 @@ func (r *Run) follow(h *world.Host, v *view, events []effect.Event) {
 // ended records and checks the result of a command.
 func (r *Run) ended(h *world.Host, v *view, d effect.Done) {
 	step, ok := v.waiting[d.Ticket]
-	if !ok && !r.plan.Core.AutoReadmit && !r.searches[h.Index].asked(d.Ticket) { // such a node starts meetings of its own
+	if !ok && !r.searches[h.Index].asked(d.Ticket) {
 		r.fail(Answered, "%s completed command %d, which is unknown or already complete", h.Node, d.Ticket)
 	}
 	if ok && step.Do == Leave && d.Err == nil && d.Acks == 0 && v.others > 0 {
