@@ -164,6 +164,7 @@ func (g *gossip) reportDuplicateID(now time.Time, by string, err error) {
 	lasts := rejectionLasts
 	if !g.node.Alone() {
 		lasts += rejectionLastsInRing * g.cfg.Profile.period()
+		g.node.Rejected(now.Add(lasts))
 	}
 	g.contest.rejectedUntil = now.Add(lasts)
 	time.AfterFunc(lasts, g.alarm) // publishes the end of the rejection

@@ -1,6 +1,7 @@
 package membership_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -69,6 +70,53 @@ func TestFormerProcessDoesNotDisplaceItsReplacement(t *testing.T) {
 				}
 				w.wantLost(w.Node("n2"))
 			})
+		})
+	}
+}
+
+// A former process keeps dialing after its rejection, and so gets a link while its replacement restarts.
+func TestRejectedProcessDoesNotDisplaceARestartingReplacement(t *testing.T) {
+	withOriginal(t, 3, noDisk, func(w *world, original membership.Config) {
+		n1, former := w.Node("n1"), w.Node("n2")
+		w.Network().Cut("n2", transporttest.Any)
+		pass(time.Minute)
+		w.ok("evict", n1.Evict(w.Context(), "n2"))
+		twin := w.twinOf(original, noDisk)
+		w.ok("meet", twin.Meet(w.Context(), n1.Addr()))
+		pass(10 * time.Second)
+		w.Network().Heal("n2", transporttest.Any)
+		pass(time.Minute)
+
+		w.ok("close", twin.Close())
+		pass(time.Minute)
+		if err := former.CheckRouting(); !errors.Is(err, membership.ErrIDGivenUp) {
+			w.Errorf("the former process reports %v, want ErrIDGivenUp", err)
+		}
+		twin = w.twinOf(original, func(c *membership.Config) { c.Join = []string{n1.Addr()} })
+		w.ok("serve", longwork.Serve(twin.Kernel()))
+		pass(20 * time.Second)
+		w.ok("routing of the replacement", twin.CheckRouting())
+		w.ok("call of the replacement", longwork.Call(n1.Kernel(), "n2", 0))
+	})
+}
+
+// The members that reject a process are alive, although it declares them down. It must neither evict them nor
+// advise their removal, and it takes over once the holder of the ID exits, because both share one admission.
+func TestRejectedProcessEvictsNoMember(t *testing.T) {
+	for _, side := range []membership.SplitBrain{membership.MajorityStays, membership.AnyStays} {
+		withOriginal(t, 3, func(*membership.Config) {}, func(w *world, original membership.Config) {
+			dir := filepath.Join(w.TempDir(), "copy")
+			w.ok("copy", os.CopyFS(dir, os.DirFS(original.Dir)))
+			twin := w.twinOf(original, func(c *membership.Config) {
+				c.Dir, c.Eviction = dir, membership.Eviction{After: 5 * time.Second, Side: side}
+			})
+			pass(3 * time.Minute)
+			if members, warning := len(twin.Members()), twin.State().EvictionBlocked; members != 3 || warning != "" {
+				w.Errorf("%v: got %d members and the warning %q, want 3 and none", side, members, warning)
+			}
+			w.ok("close", w.Node("n2").Close())
+			pass(2 * time.Minute)
+			w.ok("routing of the twin", twin.CheckRouting())
 		})
 	}
 }

@@ -87,6 +87,10 @@ func (h *Handler) look(ctx context.Context) state {
 	if now.Client {
 		v.Sentence, v.Trouble = v.sayClient()
 	}
+	if errors.Is(h.cluster.CheckRouting(), membership.ErrDuplicateID) {
+		// The members reject this process, so their statuses here mean nothing.
+		v.Sentence, v.Trouble = "Another process has this node's ID; stop one of the two.", true
+	}
 	if broken := v.brokenPaths(); broken != "" {
 		v.Sentence, v.Trouble = v.Sentence+" "+broken, true
 	}

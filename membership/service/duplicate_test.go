@@ -3,6 +3,7 @@ package service_test
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ func TestReplacementExitsOnceItHasGivenUpItsID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		replace := func(c *service.Config) {
 			c.Node.ID, c.Node.Dir, c.Leave = "c", dir, true
+			c.Token = pageToken
 		}
 		a, _, original := w.start("a"), w.start("b"), w.start("c")
 		others := []string{"a", "b", w.network.Host("new").Name()}
@@ -55,6 +57,9 @@ func TestReplacementExitsOnceItHasGivenUpItsID(t *testing.T) {
 		err := replacement.node.CheckRouting()
 		if !errors.Is(err, membership.ErrDuplicateID) || errors.Is(err, membership.ErrIDGivenUp) {
 			w.Fatalf("beside the original, the replacement reports %v", err)
+		}
+		if state := w.get("new:80/cluster/api/v1/state", pageToken); !strings.Contains(state, "Another process has this node's ID") {
+			w.Errorf("the headline does not name the duplicate ID: %s", state)
 		}
 
 		// It must not have left the ring in the name of the original.

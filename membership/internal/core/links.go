@@ -99,3 +99,7 @@ func (n *Node) drainDetector(now time.Time, out *effect.Output) {
 		n.spare = live.Sends[:0]
 	}
 }
+
+// Rejected reports that a peer has refused a link of this member, because another process has its ID.
+// The rejection counts until the given time, or until the node drops its tables.
+func (n *Node) Rejected(until time.Time) { n.replica.Detector.Reject(until) }

@@ -197,7 +197,7 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		}
 		ops = a.appendEviction(ops, x)
 	}
-	if len(ops) == 0 || a.replica.Detector.Yields() || !a.cfg.SplitBrain.Allows(a.Tally(), a.cfg.Quorum) {
+	if len(ops) == 0 || a.replica.Detector.Displaced(now) || !a.cfg.SplitBrain.Allows(a.Tally(), a.cfg.Quorum) {
 		return nil
 	}
 	if needsLease && !leased {

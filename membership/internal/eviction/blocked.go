@@ -8,7 +8,7 @@ import (
 // Blocked explains why this side may not evict the members that are overdue, and gives the remedy.
 // It returns "" if none is overdue, or if their eviction is only a matter of time.
 func (a *Absences) Blocked(now time.Time) string {
-	if a.cfg.RemoveDownAfter == 0 {
+	if a.cfg.RemoveDownAfter == 0 || a.replica.Detector.Displaced(now) {
 		return ""
 	}
 	due := a.replica.Detector.Lived(now).Add(-max(a.cfg.RemoveDownAfter, a.cfg.StableAfter))

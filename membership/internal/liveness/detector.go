@@ -28,6 +28,7 @@ type Detector struct {
 	place     uint64 // the hash of this node's ID, for orders that all members share
 	duplicate duplicate
 	admitted  uint64    // see [Detector.Admit]
+	rejected  time.Time // see [Detector.Reject]
 	firstLink time.Time // when its first link opened, or zero
 	recs      merkle.Map[*Rec]
 	members   int

@@ -22,6 +22,14 @@ func (d *Detector) ended() bool { return d.self.Status == Left || d.duplicate.yi
 // so its records may be stale.
 func (d *Detector) Yields() bool { return d.duplicate.yields }
 
+// Reject records that a member has refused a link, because it reaches another process with this
+// member's ID. The rejection counts until the given time.
+func (d *Detector) Reject(until time.Time) { d.rejected = until }
+
+// Displaced reports whether the member has given up its ID, or a rejection still counts. Its records
+// may then show live members as down.
+func (d *Detector) Displaced(now time.Time) bool { return d.Yields() || now.Before(d.rejected) }
+
 // Precedes reports whether a process that was born at a has a better claim to a node ID than one
 // that was born at b. The earlier process has, unless only the later one is covered by the ring's
 // last admission of the ID, which applies to the birth times from admitted on.
@@ -34,10 +42,15 @@ func Precedes(a, b, admitted uint64) bool {
 
 // Admit sets the earliest birth time that the ring's last admission of this member covers. A process
 // that is older was out of the ring without knowing it, or has a slow clock. It counts as born now: it
-// loses to a replacement that is running, and wins over the duplicates that start later.
+// loses to a replacement that is running, and wins over the duplicates that start later. If it has been
+// rejected, the replacement exists even if it is not running now, so the process gives up the ID.
 func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 	d.admitted = admitted
 	if d.self.Born >= admitted || d.ended() {
+		return
+	}
+	if d.Displaced(now) {
+		d.duplicate.yields = true
 		return
 	}
 	next := *d.self
