@@ -53,6 +53,7 @@ type Peer struct {
 	Unrelated    bool // Its last Hello showed a ring that shares no ID with this one.
 	Agreed       bool // It is identified, and its link is up and has agreement.
 	Confirmed    bool // Its placement table has equaled this node's, and the link has had agreement since.
+	Forked       bool // This node has found it on the other side of a fork, and has not crossed since.
 	Crossed      bool // This node has entered its ring since it found it forked; see [Crossed].
 	HandlesForks bool // Its release answers a Fork.
 	Sought       bool // An automatic meeting with it is in progress.

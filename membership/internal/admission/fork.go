@@ -50,8 +50,9 @@ func (f *Facts) Claim(from string, tomb *placement.Entry) (v Verdict) {
 		return rule("removal", Accept)
 	case f.opposes(from, op):
 		return rule("mutual-eviction", Contest)
-	case f.Peer(from).Confirmed && f.present(op.By):
-		// Agreement alone would prove less, because harmless gossip crosses a fork.
+	case f.Peer(from).Confirmed && f.present(op.By) && !f.Peer(op.By).Forked:
+		// Agreement alone would prove less, because harmless gossip crosses a fork. A node that has
+		// contested the author must not accept its claim from another: the author no longer counts it.
 		return rule("own-side", Accept)
 	case f.selfSufficient(from, nil):
 		// The other side may consist of nodes that this one has forgotten, has never known, or has

@@ -227,6 +227,11 @@ var decisions = []struct {
 		{"removal", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(removed) }},
 		{"mutual-eviction", admission.Contest, 0, func(s *scene) { s.decide("you", evicted); s.claim(evicted) }},
 		{"own-side", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(evicted); s.peers["you"] = admission.Peer{Confirmed: true} }},
+		{"majority", admission.Contest, 0, func(s *scene) {
+			s.majority()
+			s.in.Peer = s.op(s.table["me"], "me", evicted, "third")
+			s.peers["you"], s.peers["third"] = admission.Peer{Confirmed: true}, admission.Peer{Forked: true}
+		}},
 		{"majority", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
 		{"minority", admission.Accept, 0, func(s *scene) { s.claim(evicted) }},
 		{"minority", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(evicted); s.census.Least.Live = 1 }},

@@ -49,6 +49,7 @@ func TestDeploymentRegressions(t *testing.T) {
 		"a rejection arrives after the node has rejoined":    165001099355,
 		"a pod is stalled while its ring joins another side": 165001107756,
 		"a pod dies before its record has spread":            625403579840,
+		"a contested eviction arrives through a third pod":   590295737649,
 	} {
 		if _, failure := sim.Play(family(t, "deployment").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)
