@@ -51,6 +51,7 @@ type Peer struct {
 	Alive        bool // That record shows it as alive.
 	Identified   bool // It has shown on its link that it is in this ring.
 	Unrelated    bool // Its last Hello showed a ring that shares no ID with this one.
+	Linked       bool // Its link is up.
 	Agreed       bool // It is identified, and its link is up and has agreement.
 	Confirmed    bool // Its placement table has equaled this node's, and the link has had agreement since.
 	Forked       bool // This node has found it on the other side of a fork, and has not crossed since.

@@ -196,9 +196,11 @@ func (f *Facts) vouchesFor(id string, mutual bool) bool {
 		// Its records may come from an old disk, and it may share an outdated ring with that member.
 		return mutual && peer.Agreed
 	}
-	// A new member has records before it has links. If it waited for agreement, it could merge the
-	// evictions of both sides, and then belong to neither. The records of an older member may lag.
-	return peer.Agreed || mutual && f.JustJoined && peer.Alive
+	// A node that waited for agreement could merge the evictions of both sides, and then belong to neither:
+	// a new epoch suspends agreement, and a new member has records before it has links. Without a link,
+	// the records of an older member may lag.
+	current := f.JustJoined || peer.Linked && !peer.Forked
+	return peer.Agreed || mutual && peer.Alive && current
 }
 
 // evictsMember reports whether merging e would evict another member.

@@ -263,7 +263,12 @@ var decisions = []struct {
 		{"puts-out", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
 		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.majority(); s.evictThird(); s.peers["third"] = admission.Peer{Agreed: true} }},
 		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction(); s.JustJoined = true }},
+		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.mutualEviction(); s.peers["third"] = admission.Peer{Alive: true, Linked: true} }},
 		{"just-moved", admission.Ignore, 0, func(s *scene) { s.evictThird(); s.JustMoved = true }},
+		{"harmless", admission.Accept, 0, func(s *scene) {
+			s.mutualEviction()
+			s.peers["third"] = admission.Peer{Alive: true, Linked: true, Forked: true}
+		}},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction() }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.JustJoined, s.JustResumed = true, true }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.mutualEviction(); s.JustJoined = true; delete(s.peers, "third") }},

@@ -190,6 +190,7 @@ func (m *Mesh) Facts(id string) (f admission.Peer) {
 	if p := m.peers.get(id); p != nil {
 		f.Identified, f.Agreed, f.Confirmed = !p.Unidentified, p.Member() && p.agreed(), p.trust == confirmed
 		f.Ring = p.ring
+		f.Linked = p.Up()
 		f.Crossed = m.crossed(p)
 		f.Forked = p.trust == forked && !f.Crossed
 		f.Unrelated = len(p.ring.RingIDs) > 0 && !m.replica.Ring.SharesID(p.ring)
