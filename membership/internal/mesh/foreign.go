@@ -129,6 +129,18 @@ func (m *Mesh) forgetFork(id string) {
 	}
 }
 
+// forgetForksAfter discards all findings of a fork if this node has accepted another's eviction of a member.
+// That may be the one that it had contested. If a fork persists, one of the two contests it again.
+func (m *Mesh) forgetForksAfter(tomb *placement.Entry) {
+	_, op := tomb.Winner(m.replica.Policy())
+	if op.Reason != placement.Evicted || op.By == m.replica.ID || op.By == tomb.Key() {
+		return
+	}
+	for _, p := range m.Peers() {
+		m.forgetFork(p.ID)
+	}
+}
+
 // ForkedFor reports whether a peer has been known to be on the other side of a fork for at least d.
 func (m *Mesh) ForkedFor(now time.Time, p *Peer, d time.Duration) bool {
 	return p.trust == forked && !m.crossed(p) && !now.Before(p.forkedAt.Add(d))

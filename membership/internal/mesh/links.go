@@ -37,6 +37,7 @@ func (m *Mesh) Entered(now time.Time, id string, out *effect.Output) {
 // NotMember first, because the node may not know, and no other member will contact it. For a node
 // that is leaving, that message is an acknowledgment.
 func (m *Mesh) Exited(now time.Time, e *placement.Entry, out *effect.Output) {
+	m.forgetForksAfter(e)
 	id := e.Key()
 	m.absent.Remove(id)
 	m.foreignIDs = slices.DeleteFunc(m.foreignIDs, func(other string) bool { return other == id })

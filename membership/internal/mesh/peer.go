@@ -45,7 +45,7 @@ const (
 // connection starts as unproven.
 //
 //	unproven, forked -> agreed     it is alive, and has sent an equal digest or admitted entries
-//	forked           -> unproven   its record shows a new run
+//	forked           -> unproven   its record shows a new run, or this node accepts an eviction
 //	agreed           -> confirmed  its placement hash equals this node's
 //	agreed, confirmed -> unproven  it is down, sends NotMember, or shows another epoch
 //	any              -> forked     it turns out to be on the other side of a fork

@@ -51,6 +51,7 @@ func TestDeploymentRegressions(t *testing.T) {
 		"a pod dies before its record has spread":            625403579840,
 		"a contested eviction arrives through a third pod":   590295737649,
 		"a mutual eviction arrives just after a new epoch":   12056119619,
+		"a pod accepts the eviction that it has contested":   543074717486,
 	} {
 		if _, failure := sim.Play(family(t, "deployment").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)

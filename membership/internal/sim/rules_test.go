@@ -38,7 +38,7 @@ var directed = []struct {
 	{"ContestInvitation/evicts-peer", "deployment", 51, "0,4,10,12,13"},
 	{"ContestInvitation/diverged", "deployment", 46, "8,12,15,16,17,21,22,23"},
 	{"ContestInvitation/merged-with-outdated", "deployment", 32, "2,3,6,7,10,11,12,13,14"},
-	{"Fork/crossed", "deployment", 1564, "0,1,3,4,5,6,7,9,10,11"},
+	{"Fork/crossed", "forks", 60415727419, "0,1,2,3,4,6,7,8,9,10,11,12,13,15,17,18,19,22"},
 	{"Fork/removed", "forks", 369, "8,12"},
 	{"Fork/following", "database", 11, "0,1,2,3,4,5,6"},
 	{"Fork/separate", "forks", 1, "6"},
