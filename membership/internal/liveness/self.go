@@ -43,7 +43,7 @@ func Precedes(a, b, admitted uint64) bool {
 // Admit sets the earliest birth time that the ring's last admission of this member covers. A process
 // that is older was out of the ring without knowing it, or has a slow clock. It counts as born now: it
 // loses to a replacement that is running, and wins over the duplicates that start later. If it has been
-// rejected, the replacement exists even if it is not running now, so the process gives up the ID.
+// rejected, it gives up the ID instead, because its replacement may only be restarting.
 func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 	d.admitted = admitted
 	if d.self.Born >= admitted || d.ended() {
