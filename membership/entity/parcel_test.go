@@ -84,9 +84,16 @@ func TestParcelOutlastsAnOutageOfItsReceiver(t *testing.T) {
 
 func TestParcelDoesNotWaitForAReceiverThatHasCrashed(t *testing.T) {
 	withParcel(t, func(t *testing.T, b *bank, _ string) {
+		// The drain's own withdrawal can cancel the first parcel. Its messages are then retried at once unless
+		// they are postponed, and one that is in flight would miss the next parcel.
+		b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Hour) })
+		elapse(10 * time.Second)
 		b.Partition("n3")
 		drained := b.startDrain("n2", time.Minute)
 		elapse(5 * time.Second)
+		if n := b.hosts["n2"].MessagesInMemory(); n != 5 {
+			t.Errorf("n2 holds %d messages before the crash, want 5", n)
+		}
 		b.Kill("n3")
 		b.Heal()
 		elapse(3 * time.Second)
