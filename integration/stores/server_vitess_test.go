@@ -98,9 +98,12 @@ func (v *vitess) startTopology() {
 }
 
 // listens returns a probe of a port.
-func listens(port int) func(context.Context) error {
+func listens(port int) func(context.Context) error { return accepts("tcp", loopback(port)) }
+
+// accepts returns a probe of an address.
+func accepts(network, addr string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", loopback(port))
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
 			return err
 		}
@@ -159,7 +162,8 @@ func (v *vitess) startTablets(tablets ...*tablet) {
 		must(v.t, tab.mysqld.spawn())
 	}
 	for _, tab := range tablets {
-		must(v.t, tab.mysqld.await(listens(tab.mysqlPort)))
+		// The server opens its port first, and a tablet exits if the socket of a crashed server refuses it.
+		must(v.t, tab.mysqld.await(accepts("unix", v.box.Path(tab.alias+".sock"))))
 		must(v.t, tab.vttablet.spawn())
 	}
 	for _, tab := range tablets {
