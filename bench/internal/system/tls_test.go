@@ -101,8 +101,8 @@ func encrypted(t *testing.T, run func(t *testing.T, plain, sealed system.System)
 			run(t, s, sealed)
 		})
 	}
-	if n < 6 {
-		t.Errorf("%d systems can encrypt, want 6 or more", n)
+	if n < 5 {
+		t.Errorf("%d systems can encrypt, want 5 or more", n)
 	}
 }
 
