@@ -121,7 +121,6 @@ func loads(many int) []load {
 		{"francis, ", 1, 512, 1, 1, actors},
 		{"francis, ", many / 10, 64, 1, 1, actors},
 		{"francis, ", many, 64, 1, 1, actors},
-		{"francis, ", many, 512, 1, 1, actors},
 		{"8 KiB states, ", many, 64, 1.1, 0, large},
 		{"1 ms delay, ", many, 64, 0, 0, distant},
 		{"messages, ", many, 64, 0.8, 0, messages},
