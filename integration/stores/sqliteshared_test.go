@@ -67,8 +67,7 @@ type sharedConn struct {
 
 func (c *sharedConn) Prepare(query string) (driver.Stmt, error) {
 	stmt, err := c.Conn.Prepare(query)
-	// The one read of a transaction is exempt: only a writer could block it, and there is no other.
-	if err != nil || !strings.Contains(query, "clusterluck_entities") || strings.HasPrefix(query, "SELECT ifnull(") {
+	if err != nil || !strings.Contains(query, "clusterluck_entities") {
 		return stmt, err
 	}
 	return sharedStmt{stmt, c, query}, nil

@@ -150,9 +150,10 @@ func awaitReaders(statement func() error) error {
 // test runs a query that returns one boolean.
 func (t *transaction) test(query string, args ...any) (result bool, err error) {
 	stmt, err := t.prepare(query)
-	if err == nil {
-		err = stmt.QueryRow(args...).Scan(&result)
+	if err != nil {
+		return false, err
 	}
+	err = awaitReaders(func() error { return stmt.QueryRow(args...).Scan(&result) })
 	return result, err
 }
 
