@@ -104,7 +104,7 @@ type Config struct {
 	OnReady func(node *membership.Cluster)
 
 	// Reload, if not nil, is called on each SIGHUP, which then no longer ends the process.
-	// [FromEnv] sets it to reload the cookie and TLS files.
+	// [FromEnv] sets it to reload the cookie and TLS files. With Store, the default of [Run] only logs.
 	Reload func(ctx context.Context, node *membership.Cluster)
 }
 

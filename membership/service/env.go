@@ -25,7 +25,8 @@ import (
 func FromEnv() (Config, error) { return FromEnvWithStore(nil) }
 
 // FromEnvWithStore is like [FromEnv], but sets Config.Store. Unless store is nil, it chooses no ID,
-// address or cookie, and does not set Config.Reload.
+// address or cookie, and does not set Config.Reload. It rejects the variables that the store replaces:
+// those of the ID, state directory, ring name, seeds, cookie, TLS and eviction.
 func FromEnvWithStore(store *Store) (Config, error) {
 	s := environment()
 	s.store = store

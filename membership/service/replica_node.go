@@ -24,6 +24,8 @@ import (
 // keyMeta is the metadata key under which a replica gossips its public key.
 const keyMeta = membership.ReservedMetaPrefix + "key"
 
+var errReplacedByStore = errors.New("must not be set, because the replicas find and trust each other through the store")
+
 // validateReplica rejects the settings that the store replaces.
 func validateReplica(c membership.Config) error {
 	var set []string
@@ -42,8 +44,7 @@ func validateReplica(c membership.Config) error {
 		return nil
 	}
 	slices.Sort(set)
-	return fmt.Errorf("%s must not be set, because the replicas find and trust each other through the store "+
-		"(FromEnv sets some by default, and FromEnvWithStore does not)", strings.Join(set, ", "))
+	return fmt.Errorf("%s %w (FromEnv sets some by default, and FromEnvWithStore does not)", strings.Join(set, ", "), errReplacedByStore)
 }
 
 // newID returns an ID that no process has had. It begins with the host name, which operators know.

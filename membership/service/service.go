@@ -55,6 +55,12 @@ import (
 // Run also ends, without steps 3 and 4, if the node has given up its ID to another process. The
 // error then wraps [membership.ErrIDGivenUp].
 func Run(ctx context.Context, c Config) error {
+	if c.Store != nil && c.Reload == nil && c.Node.Network == nil {
+		// The signal that reloads other nodes must not end a replica without a drain.
+		c.Reload = func(_ context.Context, node *membership.Cluster) {
+			node.Logger().Info("nothing to reload: a replica has no cookie or TLS files")
+		}
+	}
 	if err := newService(c).run(ctx); err != nil {
 		return fmt.Errorf("service: %w", err)
 	}

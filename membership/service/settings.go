@@ -44,6 +44,7 @@ func (s *settings) config() Config {
 	cookieFile := s.cookies(&c.Node)
 	c.Token = value(s, "http-token-file", "", nodeconf.ReadToken)
 	if s.store != nil {
+		s.rejectReplacedByStore()
 		c.Node.Addr = "" // it depends on the store
 		return c
 	}
@@ -52,6 +53,19 @@ func (s *settings) config() Config {
 		reloadCookies(ctx, node, cookieFile)
 	}
 	return c
+}
+
+// rejectReplacedByStore reports the settings behind the fields that validateReplica rejects.
+func (s *settings) rejectReplacedByStore() {
+	for _, flag := range []string{
+		"id", "instance", "data-dir", "ring", "meet",
+		"key", "cookie-file", "insecure", "tls-ca", "tls-cert", "tls-key",
+		"evict-after", "evict-side", "evict-quorum", "readmit",
+	} {
+		if s.text(flag) != "" {
+			s.check(flag, errReplacedByStore)
+		}
+	}
 }
 
 // err returns the errors of all settings that were read.

@@ -150,6 +150,22 @@ func TestReplicasOfOneMachineShareItsAddress(t *testing.T) {
 	}
 }
 
+func TestReplicaNamesTheVariablesThatItRejects(t *testing.T) {
+	for _, setting := range []string{
+		"ID=a", "INSTANCE=a", "DATA_DIR=data", "RING=r", "MEET=127.0.0.1:1", "KEY=a-cookie-that-is-long-enough", "COOKIE_FILE=missing",
+		"INSECURE=true", "TLS_CA=missing", "TLS_CERT=missing", "TLS_KEY=missing", "EVICT_AFTER=1m", "EVICT_SIDE=any", "EVICT_QUORUM=2", "READMIT=1",
+	} {
+		t.Run(setting, func(t *testing.T) {
+			name, value, _ := strings.Cut("CLUSTERLUCK_"+setting, "=")
+			t.Setenv(name, value)
+			_, err := service.FromEnvWithStore(opened(storetest.NewMemory()))
+			if !errors.Is(err, membership.ErrConfig) || !strings.Contains(err.Error(), name+": must not be set") {
+				t.Errorf("got %v, want ErrConfig with the variable's name", err)
+			}
+		})
+	}
+}
+
 // The program may mount the App on any address, so only the App's own server can trust a local client.
 func TestOnlyTheAppsOwnServerOpensThePageOnLoopback(t *testing.T) {
 	var page string
