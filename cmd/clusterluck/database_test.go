@@ -193,6 +193,22 @@ func TestOperatorNeedsOnlyTheSQLiteFile(t *testing.T) {
 	})
 }
 
+func TestCheckWaitsForRenewalsBeyondAShortTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+		path := filepath.Join(t.TempDir(), "production.db")
+		d := newDesk(t, path+".copy")
+		new(mailer).start(d, "a", newSQLiteStore(t, path))
+
+		// Nothing renews the registration in a copy, as if the replica had died.
+		db := testenv.Must(sql.Open("sqlite", path))
+		defer db.Close()
+		testenv.Must(db.Exec("VACUUM INTO ?", path+".copy"))
+		d.network.Refuse("a")
+		d.run(cli.ExitDegraded, "check --timeout 3s", "0 of 1 registered replica running")
+	})
+}
+
 func TestDatabaseSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "production.db")
 	store := newSQLiteStore(t, path)

@@ -88,7 +88,9 @@ and which kinds need attention, and exits 6.`,
 			if cmd.Flags().Changed("restart") { // only the members can tell
 				return askMembers()
 			}
-			return e.OrInStore(cmd.Context(), askMembers, func(ctx context.Context, db *database.DB) error { return checkStore(ctx, e, db, *format) })
+			return e.OrInStore(cmd.Context(), askMembers, func(_ context.Context, db *database.DB) error {
+				return checkStore(cmd.Context(), e, db, *format)
+			})
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -21,9 +22,15 @@ type storeCheck struct {
 	Running   []string `json:"running_replicas"` // the IDs of those that still write the database
 }
 
+// renewalWait is the time that service.Guest.Running takes if a replica has died.
+const renewalWait = 7 * time.Second
+
 // checkStore reports the replicas and the queues as the store has them. The result is always degraded,
 // because the store cannot show that the replicas agree.
 func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.Format) error {
+	// The wait does not depend on the database's speed, so it does not count toward --timeout.
+	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout+renewalWait)
+	defer cancel()
 	running, err := db.Guest.Running(ctx)
 	if err != nil {
 		return err
