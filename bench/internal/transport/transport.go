@@ -227,7 +227,7 @@ func (t *table) encrypted() []measure.Series {
 // The notes that name further alternatives.
 const (
 	erlangPlain = "erlang does not encrypt; the best encrypted alternative is"
-	bestPlain   = "the best alternative without TLS is"
+	bestPlain   = "the best Go alternative without TLS is"
 )
 
 // note names an alternative other than the row's, with its median.

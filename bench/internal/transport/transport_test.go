@@ -261,8 +261,8 @@ func TestPlainVariantsAreNotedButNotJudged(t *testing.T) {
 		counts func(*rig) bool
 		note   string
 	}{
-		{rivals, "the best alternative without TLS is drpc, with 60 k/s"},
-		{named("nats tls"), "the best alternative without TLS is nats, with 20 k/s"},
+		{rivals, "the best Go alternative without TLS is drpc, with 60 k/s"},
+		{named("nats tls"), "the best Go alternative without TLS is nats, with 20 k/s"},
 	} {
 		row := fill("work", "k/s", results, 0, "", tt.counts)
 		row.faster(3)
@@ -272,7 +272,7 @@ func TestPlainVariantsAreNotedButNotJudged(t *testing.T) {
 	}
 	times := fill("work", "us", results, 0, "", rivals)
 	times.sooner(1)
-	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "the best alternative without TLS is nats, with ") {
+	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "the best Go alternative without TLS is nats, with ") {
 		t.Errorf("row is %+v, want that nats tls is best of those that count, and plain nats of the others", r)
 	}
 }
