@@ -17,7 +17,8 @@ var checks = []check{
 	{name: "membership-simulation", alias: "simulation",
 		what:    "Simulated clusters keep their invariants under crashes, disk loss and partitions",
 		command: "go run ./membership/internal/sim/cmd -n 100000 -for 3h -json /dev/stdout",
-		shown:   "{seeds} clusters, {node hours} node-hours, {faults} faults"},
+		shown: "{seeds} clusters, {node hours} node-hours, {faults} faults; " +
+			"{violations} with a violation, of which {known failures} [known](docs/internals/testing.md#known-failures)"},
 	{name: "membership-forks",
 		what:    "They also do while two sides that evicted each other merge amid commands and faults",
 		command: "go run ./membership/internal/sim/cmd -family forks -n 20000 -for 5h -json /dev/stdout",

@@ -39,3 +39,10 @@ func TestKnownFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultFamilyCountsAKnownFork(t *testing.T) {
+	seeds := Seeds{From: 402376301709, N: 1}
+	if stats, failures := seeds.Run(); stats.Violations != 1 || stats.Known != 1 || len(failures) > 0 {
+		t.Errorf("got %d violations, %d known, and %v; want one known failure", stats.Violations, stats.Known, failures)
+	}
+}
