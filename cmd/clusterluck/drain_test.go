@@ -10,6 +10,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
@@ -157,10 +158,20 @@ func TestLastHostIsDrainedOnlyWithTheFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := nodes[0], nodes[1]
+	// Node a learns by gossip which kinds b hosts, so its view can lag behind b's reply.
+	awaitKinds := func(n int) {
+		t.Helper()
+		testenv.Await(t, time.Minute, "the kinds of b", func() bool {
+			m, _ := a.Member("b")
+			return len(m.EntityKinds()) == n
+		})
+	}
+	awaitKinds(1)
 	script(t, a, cli.ExitFailed, "drain b", `node "b" is the last host of kind "cart"`, "nothing was drained", "--allow-last-host")
 	script(t, a, cli.ExitOK, "check\nentity kinds")
 
 	script(t, a, cli.ExitOK, "drain b --allow-last-host", "b is drained")
+	awaitKinds(0)
 	for _, n := range nodes {
 		script(t, n, cli.ExitOK, "status", "; drained: b; kinds without a host: cart", "a alive 3", "b alive,drained 3")
 		script(t, n, cli.ExitOK, "members", "a alive 3", "b alive,drained 3")
@@ -170,7 +181,9 @@ func TestLastHostIsDrainedOnlyWithTheFlag(t *testing.T) {
 	script(t, b, cli.ExitDegraded, "check", "kinds without a host: cart", "kind cart has no host", "--undo")
 	script(t, b, cli.ExitDegraded, "check -o ndjson", `"kinds_without_host":["cart"]`)
 	script(t, b, cli.ExitDegraded, "entity kinds", "kind cart has no host")
-	script(t, a, cli.ExitOK, "drain b --undo\ncheck\nentity kinds")
+	script(t, a, cli.ExitOK, "drain b --undo")
+	awaitKinds(1)
+	script(t, a, cli.ExitOK, "check\nentity kinds")
 	script(t, a, cli.ExitOK, "members", "b alive 3")
 }
 
