@@ -125,6 +125,13 @@ func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
 	}
 }
 
+// A removed node restarts without a disk, and its seeds take it into a ring of another name (I15).
+func TestRemovedNodeReturnsFromTheRingOfItsSeeds(t *testing.T) {
+	if _, failure := sim.Play(sim.Draw(402376341303), nil); failure != nil {
+		t.Error(failure)
+	}
+}
+
 // Third rings insert both sides of a fork, so a reload splits entries by the homes of their authors (I4).
 func TestReloadSplitsEntriesOfMixedHomes(t *testing.T) {
 	forks := family(t, "forks")

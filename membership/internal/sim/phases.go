@@ -2,10 +2,12 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
@@ -231,7 +233,7 @@ func (r *Run) meetMember() {
 	h, other := members[0], members[1+int(r.plan.Seed%uint64(len(members)-1))]
 	r.command(h, Step{Do: Meet, Host: h.Index, Other: other.Index})
 	v := &r.views[h.Index]
-	if _, in := r.await(15*second, func() bool { return len(v.waiting) == 0 }); !in || v.last.Err != nil {
+	if !r.awaitCommands(v) || v.last.Err != nil {
 		r.fail(MeetSucceeds, "%s could not meet %s: %v", h.Node, other.Node, v.last.Err)
 	}
 }
@@ -282,7 +284,7 @@ func (r *Run) succeed(h *world.Host, s Step) {
 	s.Host = h.Index
 	r.command(h, s)
 	v := &r.views[h.Index]
-	if _, in := r.await(15*second, func() bool { return len(v.waiting) == 0 }); !in || v.last.Err != nil {
+	if !r.awaitCommands(v) || v.last.Err != nil {
 		r.fail(Answered, "in a healthy cluster, %v failed with %v", s, v.last.Err)
 	}
 }
@@ -316,7 +318,31 @@ func (r *Run) expel(by, dead *world.Host) {
 			r.fail(Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
 		}
 	}
-	r.succeed(dead, Step{Do: Meet, Other: by.Index})
+	r.readmit(by, dead)
+}
+
+// readmit makes a removed node meet a member, which must succeed (I15). Its seeds may first take it into
+// a ring of another name. The member rightly rejects it then, so the operator makes it leave that ring.
+func (r *Run) readmit(member, h *world.Host) {
+	meet := Step{Do: Meet, Host: h.Index, Other: member.Index}
+	r.command(h, meet)
+	v := &r.views[h.Index]
+	ended := r.awaitCommands(v)
+	seeded := len(r.plan.Hosts[h.Index].Join) > 0 && !v.node.Alone()
+	renamed := v.node.Ring() != r.views[member.Index].node.Ring()
+	switch {
+	case ended && errors.Is(v.last.Err, effect.ErrOtherRing) && seeded && renamed:
+		r.succeed(h, Step{Do: Leave, Other: h.Index})
+		r.succeed(h, meet)
+	case !ended || v.last.Err != nil:
+		r.fail(Answered, "in a healthy cluster, %v failed with %v", meet, v.last.Err)
+	}
+}
+
+// awaitCommands reports whether the commands of a node end in time.
+func (r *Run) awaitCommands(v *view) bool {
+	_, in := r.await(15*second, func() bool { return len(v.waiting) == 0 })
+	return in
 }
 
 // believer returns one of others that lists dead and has not declared it down, or nil.
