@@ -89,7 +89,7 @@ and which kinds need attention, and exits 6.`,
 				return askMembers()
 			}
 			return e.OrInStore(cmd.Context(), askMembers, func(_ context.Context, db *database.DB) error {
-				return checkStore(cmd.Context(), e, db, *format)
+				return checkStore(cmd.Context(), e, db, *format) // it sets a longer timeout than OrInStore
 			})
 		},
 	}

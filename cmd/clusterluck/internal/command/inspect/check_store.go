@@ -28,7 +28,7 @@ const renewalWait = 7 * time.Second
 // checkStore reports the replicas and the queues as the store has them. The result is always degraded,
 // because the store cannot show that the replicas agree.
 func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.Format) error {
-	// The wait does not depend on the database's speed, so it does not count toward --timeout.
+	// The wait for renewals does not depend on the database's speed, so it does not count toward --timeout.
 	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout+renewalWait)
 	defer cancel()
 	running, err := db.Guest.Running(ctx)
