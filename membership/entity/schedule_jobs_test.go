@@ -33,6 +33,7 @@ type jobs struct {
 	mu        sync.Mutex
 	perSecond map[int64]int // the requests, including those refused
 	accepted  int
+	divided   map[int64]bool // the seconds in which a request came while a host was cut off
 }
 
 // newJobs returns nil for the variants that do not run the kind.
@@ -41,15 +42,23 @@ func newJobs(v variant, seed uint64) *jobs {
 		return nil
 	}
 	r := rand.New(rand.NewPCG(seed, 1))
-	return &jobs{limit: 2 + r.IntN(2), rate: []float64{serviceRate, 2 * serviceRate}[r.IntN(2)], perSecond: make(map[int64]int)}
+	return &jobs{
+		limit:     2 + r.IntN(2),
+		rate:      []float64{serviceRate, 2 * serviceRate}[r.IntN(2)],
+		perSecond: make(map[int64]int),
+		divided:   make(map[int64]bool),
+	}
 }
 
 // request reports whether the service accepts a request now.
-func (j *jobs) request() bool {
+func (j *jobs) request(duringOutage bool) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	second := time.Now().Unix()
 	j.perSecond[second]++
+	if duringOutage {
+		j.divided[second] = true
+	}
 	if j.perSecond[second] > serviceRate {
 		return false
 	}
@@ -70,7 +79,8 @@ func (s *schedule) jobKind(host string, store entity.Store) entity.Kind[int] {
 		if tx.Attempt() != 1 && !s.faulty {
 			s.errorf("%s, which has never failed, runs as attempt %d", tx.Key(), tx.Attempt())
 		}
-		if !s.jobs.request() {
+		duringOutage := s.outages.Load()%2 == 1
+		if !s.jobs.request(duringOutage) {
 			s.count("refused-jobs")
 			return struct{}{}, entity.RetryAfter(time.Second)
 		}
@@ -146,7 +156,7 @@ func (s *schedule) checkService() {
 	defer j.mu.Unlock()
 	// A commit that conflicts after a move, or fails, repeats its run.
 	maxRuns := jobCount + scheduleChanges
-	// While placements differ, each host may use more than its share. Each side of a partition uses all.
+	// While placements differ, each host may use more than its share.
 	maxRate := 2*int(j.rate) + scheduleMaxHosts
 	if s.faulty {
 		maxRuns = 2 * jobCount
@@ -154,14 +164,22 @@ func (s *schedule) checkService() {
 	if j.accepted > maxRuns {
 		s.errorf("%d jobs took %d runs, want at most %d", jobCount, j.accepted, maxRuns)
 	}
-	requests := 0
-	for _, n := range j.perSecond {
+	requests, excess := 0, 0
+	for second, n := range j.perSecond {
+		allowed := int(j.rate)
+		if j.divided[second] { // each side of a partition uses the whole rate
+			allowed *= 2
+		}
 		requests += n
+		excess += max(n-allowed, 0)
 		if n > maxRate {
 			s.errorf("the service got %d requests in a second at a MaxRate of %v", n, j.rate)
 		}
 	}
-	if refused := requests - j.accepted; refused > 2*jobCount || refused > jobCount/2 && j.rate == serviceRate {
+	if excess > jobCount/2 {
+		s.errorf("the service got %d requests more than a MaxRate of %v allows", excess, j.rate)
+	}
+	if refused := requests - j.accepted; refused > 2*jobCount {
 		s.errorf("the service refused %d requests at a MaxRate of %v", refused, j.rate)
 	}
 }
