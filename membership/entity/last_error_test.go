@@ -74,6 +74,44 @@ func TestParkedErrorsOutlastAllHostsAndACopy(t *testing.T) {
 	})
 }
 
+func TestErrorsAreListedBehindANewWrapper(t *testing.T) {
+	type hiding struct {
+		entity.LeaseStore
+		entity.QueueAdmin
+	}
+	wrappers := map[string]func(*storetest.Memory) entity.Store{
+		"embeds the store": func(m *storetest.Memory) entity.Store { return &translatingStore{Memory: m} },
+		"hides the store":  func(m *storetest.Memory) entity.Store { return hiding{m, m} },
+	}
+	for name, wrap := range wrappers {
+		t.Run(name, func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+				b.failByKey()
+				b.spread(3)
+				b.remind("alarm", time.Second)
+				elapse(30 * time.Second)
+				b.closeHosts()
+				b.restart("n1", wrap(b.store.Memory))
+				b.wantParkedErrors(4)
+
+				// The adapter cannot clear the column, whose error must not hide a later one.
+				hook := new(func(*accountTx) error { return errors.New("no ink") })
+				b.onDeposit.Store(hook)
+				b.onAlarm.Store(hook)
+				if _, err := b.operator("n1").RetryAll(t.Context(), "account"); err != nil {
+					t.Fatal(err)
+				}
+				elapse(30 * time.Second)
+				for _, p := range b.queuedRows(4) {
+					if !strings.HasSuffix(p.Error, "no ink") {
+						t.Errorf("got the error %q for the key %s, want the later one", p.Error, p.Key)
+					}
+				}
+			})
+		})
+	}
+}
+
 // The sender makes the only attempt, and the host that parks the row never sees its error.
 func TestParkedErrorOfAnotherKindsAttemptIsKept(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {

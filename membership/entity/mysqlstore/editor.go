@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // Backlog implements [entity.TxStore]. It fails while a shard is down.
@@ -49,6 +50,7 @@ func (c conn) count(kind string, alarms bool, now int64) (n int, oldest time.Dur
 
 // Pending implements [entity.QueueAdmin]. It fails while a shard is down.
 func (s *Store) Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	store.NoteRead(ctx, s, kind, "")
 	limit = max(limit, 0)
 	lists, err := askAll(ctx, s.shards, reading(func(c conn) ([]queued, error) {
 		now, err := c.now(c.shard.first)

@@ -130,7 +130,7 @@ func (s *Store) Load(ctx context.Context, kind, key string) (state []byte, versi
 
 // Fetch implements [entity.TxStore]. Concurrent reads share a statement, which starts after all of them.
 func (s *Store) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	store.NoteFetch(ctx, s, kind, key)
+	store.NoteRead(ctx, s, kind, key)
 	sh, err := s.shards.route(kind, key)
 	if err != nil {
 		return entity.Record{}, wrap("fetch", err)

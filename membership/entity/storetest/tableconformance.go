@@ -162,8 +162,21 @@ func checkChange(s tableScript) {
 			rows, err := finder.Find(s.ctx, []string{messageID(2), id})
 			r = s.keys("Find", rows, err, []string{"key"})[0]
 			s.want(r.Error == step.want && r.Status == store.StatusParked, "Find: got %+v, want the error %q", r, step.want)
+
+			rows, err = store.WithErrors(s.ctx, s.pending)
+			r = s.keys("Pending", rows, err, []string{"key"})[0]
+			s.want(r.Error == step.want, "Pending: a host behind a wrapper finds the error %q, want %q", r.Error, step.want)
 		}
 	}
+}
+
+// pending lists the rows as a wrapper does.
+func (s tableScript) pending(ctx context.Context) (rows []store.Row, _ error) {
+	messages, err := s.store.(entity.QueueAdmin).Pending(ctx, "kind", 9)
+	for _, m := range messages {
+		rows = append(rows, store.Row{Message: store.Message(m)})
+	}
+	return rows, err
 }
 
 // checkConcurrentChanges has several hosts give each of the same rows its own values.

@@ -88,8 +88,10 @@ func (q *Queue) HasLeases() bool { return q.leases != nil }
 // List returns the oldest messages and late alarms of any kind, decoded. Its error is for the operator.
 func (q *Queue) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
 	if !q.native.Load() {
-		messages, err := q.config.Client.Pending(ctx, kind, limit)
-		return rowsOf(messages), err
+		return store.WithErrors(ctx, func(ctx context.Context) ([]store.Row, error) {
+			messages, err := q.config.Client.Pending(ctx, kind, limit)
+			return rowsOf(messages), err
+		})
 	}
 	rows, err := q.table.List(ctx, kind, limit)
 	if err != nil {
