@@ -49,7 +49,7 @@ type Detector struct {
 	health int     // Lifeguard's local health multiplier, 0 to healthMax, which stretches the probe timeouts
 	slow   instant // when a timer was last slightly late
 	load   load
-	muted  instant // until when this member withholds accusations, after a stall
+	muted  instant // until when this member withholds accusations, after a stall or a loss of all links
 	deaf   uint8   // a bit for each of the last 8 live peers: set if connectivity with it was faulty
 
 	ailed    instant // when health was last adjusted, even if it was at its limit

@@ -49,6 +49,21 @@ func (d *Detector) elapsed(t instant, periods int) bool {
 	return d.now-t >= time.Duration(periods)*d.cfg.Period
 }
 
+// awaitOtherLinks is called when a link has been replaced. If no peer has answered lately, all links may have died
+// together, and the others are about to be replaced too. Their nodes get one Period to refute, as after a stall.
+func (d *Detector) awaitOtherLinks() {
+	const silentFor = 2 // Periods; the transport takes longer to replace a silent link
+
+	if len(d.suspicions) == 0 { // a later one lasts for a Period anyway
+		return
+	}
+	// Links that keep opening, but deliver nothing, must not extend the wait.
+	hasWaited := d.muted > d.answered
+	if d.elapsed(d.answered, silentFor) && !hasWaited {
+		d.muted = d.now + d.cfg.Period
+	}
+}
+
 // checkIsolation pings all monitored peers if none has answered for a while, and suspects them
 // if that does not help. It sends no accusations, because the fault is probably local.
 func (d *Detector) checkIsolation(out *Output) {

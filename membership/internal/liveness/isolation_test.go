@@ -147,3 +147,39 @@ func TestAlwaysLateMemberDeclaresDeadPeersDown(t *testing.T) {
 		r.want("b", want)
 	}
 }
+
+// A firewall forgets all connections, and their replacements open one after another. The first brings a
+// confirmation of a suspicion whose minimum timeout has passed.
+func TestFirstLinkAfterSilenceDelaysExpiryOnce(t *testing.T) {
+	tests := []struct {
+		name    string
+		answers func(string) bool
+		want    liveness.Status
+	}{
+		{"all links were silent", nobody, liveness.Suspect},
+		{"only the suspect was silent", silentOnly("b"), liveness.Down},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, "a", "b")
+			relink := func() {
+				r.d.Broke(r.now, "a", false, &r.out)
+				r.d.Up(r.now, "a", &r.out)
+			}
+			r.pass(5*time.Second, all)
+			r.patience("b")
+			r.pass(2100*time.Millisecond, tt.answers)
+			relink()
+			r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Inc: 1}, &r.out)
+			if !r.accuse("b", "a", false) {
+				t.Fatal("the confirmation was ignored")
+			}
+			r.pass(900*time.Millisecond, tt.answers)
+			r.want("b", tt.want)
+
+			relink()
+			r.pass(200*time.Millisecond, tt.answers)
+			r.want("b", liveness.Down)
+		})
+	}
+}

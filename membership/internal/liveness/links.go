@@ -13,6 +13,9 @@ func (d *Detector) Up(now time.Time, node string, out *Output) {
 		d.firstLink = now
 	}
 	p := d.peers.get(node)
+	if p.unlinked != 0 && !d.elapsed(p.unlinked, 1) {
+		d.awaitOtherLinks()
+	}
 	p.linked, p.broke, p.refused = true, false, false
 	if r, ok := d.recs.Get(node); ok && r.Status != Alive {
 		d.sendRecord(node, r, out)
@@ -38,6 +41,7 @@ func (d *Detector) Broke(now time.Time, node string, hard bool, out *Output) {
 		return
 	}
 	p.linked = false
+	p.unlinked = d.now
 	if !p.watched || d.status(node) >= Down {
 		d.peers.forget(p)
 		return

@@ -27,6 +27,7 @@ type peer struct {
 	strayed  instant // when astray last grew
 	since    instant // when monitoring started, or the node last announced that it is alive
 
+	unlinked  instant // when its last link ended; 0 if never
 	sought    instant // when a failed dial last triggered a probe; 0 if never
 	corrected instant // when [Detector.correct] last sent it a record; 0 if never
 }
