@@ -142,6 +142,53 @@ func TestDropReachesAMessageInTheMailbox(t *testing.T) {
 	})
 }
 
+// A slowDropper takes 3 s to delete the messages to a key.
+type slowDropper struct{ *faultyStore }
+
+func (s slowDropper) DropMessages(ctx context.Context, kind, key string) (int, error) {
+	elapse(3 * time.Second)
+	return s.faultyStore.DropMessages(ctx, kind, key)
+}
+
+// The key moves while its owner deletes the messages, and the new owner takes one first.
+func TestDropOfAKeysMessagesReachesItsNextOwner(t *testing.T) {
+	for name, command := range map[string]func(context.Context, entity.Admin, string) error{
+		"DropMessages": func(ctx context.Context, a entity.Admin, key string) error {
+			_, err := a.DropMessages(ctx, "account", key)
+			return err
+		},
+		"Erase": func(ctx context.Context, a entity.Admin, key string) error {
+			_, err := a.Erase(ctx, "account", key)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+				key := b.keyOf("n1")
+				b.deposit(key, 1, 1)
+				b.restart("n1", slowDropper{s})
+				b.restart("n2", s.link().before(opFetch, func(ctx context.Context, op storeOp) error {
+					if op.key == key {
+						return spend(ctx, 3*time.Second)
+					}
+					return nil
+				}))
+				var j journal
+				b.onDeposit.Store(j.hook(0, nil))
+				b.succeed(deposit.EnqueueAt(t.Context(), s, key, 1, time.Now().Add(time.Second)))
+
+				done := make(chan error, 1)
+				go func() { done <- command(b.within(time.Minute), b.operator("n2"), key) }()
+				elapse(100 * time.Millisecond)
+				b.drain("n1")
+				b.succeed(<-done)
+				elapse(15 * time.Second)
+				j.wantFirstAttempts(t, 0)
+			})
+		})
+	}
+}
+
 func TestStoppedHostHoldsNoRows(t *testing.T) {
 	for name, stop := range map[string]func(*bank){
 		"drain": func(b *bank) { b.drain("n1") },

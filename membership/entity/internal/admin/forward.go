@@ -152,16 +152,22 @@ func (g *Gateway) sendStates(ctx context.Context, event string, q Request, owner
 	}
 }
 
-// toAllThenOwner forwards a request to every member, and then to the owner of its key, which has the
-// last word. It adds up their counts.
-func (g *Gateway) toAllThenOwner(ctx context.Context, event string, q Request) (Reply, error) {
+// aroundOwner forwards a request to every member, then to the owner of its key, which deletes the key's rows, and
+// then to every member again. A host with another placement may have taken a row before its deletion. The reply has
+// the sum of all counts.
+func (g *Gateway) aroundOwner(ctx context.Context, event string, q Request) (Reply, error) {
 	all, missing := g.toAll(ctx, event, q)
 	if missing != nil && !errors.Is(missing, protocol.ErrIncomplete) {
 		return all, missing
 	}
 	q.AtOwner = true
 	own, err := g.toOwner(ctx, event, q)
-	return Reply{Count: all.Count + own.Count}, cmp.Or(err, missing)
+	if err != nil {
+		return Reply{Count: all.Count + own.Count}, err
+	}
+	q.AtOwner = false
+	late, err := g.toAll(ctx, event, q)
+	return Reply{Count: all.Count + own.Count + late.Count}, cmp.Or(missing, err)
 }
 
 // toAllTwice forwards a drop to every member, and then confirms it. One host deletes the row, and another
