@@ -243,14 +243,16 @@ type incarnation struct {
 // dead node could appear alive.
 func (r *Run) checkRecords(h *world.Host, v *view) {
 	for old, cur := range changed(&v.recs, v.node.Records()) {
+		// The message that deletes a record can also bring any other for that ID, as the next message could.
+		forgotten := old != nil && old.Node != h.Node && v.forgets(old.Node)
 		if cur == nil {
-			if old.Node != h.Node && v.forgets(old.Node) {
+			if forgotten {
 				continue
 			}
 			r.fail(Authorship, "%s lost the liveness record of %s", h.Node, old.Node)
 			return
 		}
-		if old != nil && !cur.Newer(old) {
+		if old != nil && !forgotten && !cur.Newer(old) {
 			r.fail(Authorship, "%s regressed from record %s to %s", h.Node, sayRec(old), sayRec(cur))
 		}
 		id := incarnation{cur.Node, cur.UID, cur.Epoch, cur.Inc}

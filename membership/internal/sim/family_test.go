@@ -88,6 +88,7 @@ func TestForkRegressions(t *testing.T) {
 		"a third ring inserts the members of the larger side":   612508203001,
 		"one Welcome collects an entry, and brings a new one":   612508202053,
 		"the same, among five members":                          612508208945,
+		"one Welcome deletes a record, and brings an older one": 932079381144,
 		"a node joins a side that has merged with a third ring": 612508201173,
 		"it joins just before that merge":                       612508214086,
 		"a late Welcome makes the side reload after two joins":  612508214464,

@@ -10,6 +10,7 @@ var knownForks = map[uint64]string{
 	// One ID runs on both sides. A node has one link per ID, so it cannot count the process on its own side.
 	662145307084: "n00 left a side of 4 members for one of 3",
 	60415741043:  "n02 left a side of 4 members for one of 3",
+	932079387895: "n02 left a side of 4 members for one of 3",
 	// A reload drops the losing side's removals, because it cannot tell which would put out a member of the winning side.
 	402376301709: "n00 lost 6b9f.3:removed by n08 on n05 when it reloaded the ring",
 }
