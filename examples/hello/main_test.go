@@ -1,12 +1,13 @@
 package main
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // TestMain lets the tests run the program as child processes.
@@ -28,32 +29,18 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 
 // The same call works locally and from another process.
 func TestHelloInTwoProcesses(t *testing.T) {
-	server := command(t, "serve", "127.0.0.1:0")
-	pipe, err := server.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	lines := bufio.NewScanner(pipe)
-	var said []string
-	for len(said) < 2 && lines.Scan() {
-		said = append(said, lines.Text())
-	}
-	if len(said) != 2 || said[1] != "greeter: world, says ada to you on ada" {
+	server := proc.New(t, command(t, "serve", "127.0.0.1:0"))
+	addr := strings.TrimPrefix(server.Line(t), "listening on ")
+	if said := server.Line(t); said != "greeter: world, says ada to you on ada" {
 		t.Fatalf("the serving process printed %q", said)
 	}
-	addr := strings.TrimPrefix(said[0], "listening on ")
 	start := time.Now()
 	got, err := command(t, "call", addr).Output()
 	if err != nil || string(got) != "greeter@ada: world, says ada to you on bob\n" {
 		t.Errorf("the calling process printed %q, %v", got, err)
 	}
 	t.Logf("the calling process took %v", time.Since(start))
-	if err := server.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
+	server.Signal(t, os.Interrupt)
 	if err := server.Wait(); err != nil {
 		t.Errorf("the serving process ended with %v", err)
 	}
