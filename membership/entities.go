@@ -111,9 +111,9 @@ type EntityStats struct {
 	// Paused reports whether an operator has paused the delivery of the kind's messages and alarms.
 	Paused bool `json:"paused,omitempty"`
 
-	// OldFormat reports whether the host writes only data that older releases understand, as it does
-	// until entity.Admin.UpgradeStore.
-	OldFormat bool `json:"old_format,omitempty"`
+	// StoreFormat is the format that the host writes: "old" until entity.Admin.UpgradeStore, then "current", or
+	// "any" for a kind without handlers. It is empty in memory mode, and for a host of an older release.
+	StoreFormat string `json:"store_format,omitempty"`
 
 	// NoRequestTable reports whether the store's table of request IDs has been missing or inaccessible since
 	// the host started. The database then needs a migration or a grant.

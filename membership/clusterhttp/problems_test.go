@@ -78,6 +78,18 @@ func TestCommandsAreSafeToPaste(t *testing.T) {
 	}
 }
 
+func TestRolloutHasNoOldHost(t *testing.T) {
+	type stats = membership.EntityStats
+	for from, other := range map[string]stats{"memory mode": {}, "Init": {Store: true, StoreFormat: "any"}} {
+		got := Diagnose(nil, []membership.MemberEntities{
+			{Node: "a", Kinds: []stats{{Store: true, StoreFormat: "current"}}}, {Node: "b", Kinds: []stats{other}},
+		})
+		if len(got) > 0 {
+			t.Errorf("rollout from %s: got %+v, want no problem", from, got)
+		}
+	}
+}
+
 func TestDiagnoseCombinesHosts(t *testing.T) {
 	type stats = membership.EntityStats
 	for name, tt := range map[string]struct {
@@ -93,7 +105,8 @@ func TestDiagnoseCombinesHosts(t *testing.T) {
 		"different clocks":           {stats{StoreClockOffset: time.Second}, stats{StoreClockOffset: -time.Minute}, 0, "up to 60 s behind"},
 		"different faults":           {stats{StoreFault: "disk\nfull"}, stats{StoreFault: "silent"}, 0, "disk full (clusterluck entity kinds"},
 		"missing table":              {stats{NoRequestTable: true}, stats{}, 0, "migrate the database"},
-		"old format":                 {stats{OldFormat: true}, stats{OldFormat: true}, 0, "upgrade-store"},
+		"old format":                 {stats{Store: true, StoreFormat: "old"}, stats{Store: true}, 0, "upgrade-store"},
+		"old host":                   {stats{Store: true, StoreFormat: "current"}, stats{Store: true}, 0, "on b: an older release"},
 	} {
 		got := Diagnose(nil, []membership.MemberEntities{
 			{Node: "a", Kinds: []stats{tt.a}}, {Node: "b", Kinds: []stats{tt.b}}, {Node: "c", Error: "down", StoreHealthUnknown: true},

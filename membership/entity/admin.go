@@ -225,7 +225,7 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 }
 
 // UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used
-// the old one; see Stats.OldFormat. A new store starts in the current format. Only that keeps the [Tx.ID] of a message
+// the old one; see Stats.StoreFormat. A new store starts in the current format. Only that keeps the [Tx.ID] of a message
 // that is sent again after a restore. The switch is permanent: do not start a host of commit 1885cef or earlier
 // afterward.
 //

@@ -286,6 +286,9 @@ func (f *fixture) wantStats(id string, want entity.Stats) {
 	synctest.Wait()
 	got := f.host(id).Stats()
 	got.Calls, got.Busy, got.Slowest, got.Waiting, got.Settling = 0, 0, 0, 0, false // see stats_test.go
+	if f.kind.Store != nil {
+		want.StoreFormat = map[model]string{initModel: "any", methodModel: "current"}[f.model]
+	}
 	if want.Kind, want.Store, want.Commits = "tally", f.kind.Store != nil, got.Commits; got != want {
 		f.t.Errorf("stats of %s:\n got %+v\nwant %+v", id, got, want)
 	}

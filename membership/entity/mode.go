@@ -253,7 +253,7 @@ func (m *storeMode) ownRecords() store.Backend {
 
 func (m *storeMode) addStats(s *Stats) {
 	s.Store = true
-	s.OldFormat = m.storedFormat != nil && !m.storedFormat.Current()
+	s.StoreFormat = m.storedFormat.Name()
 	s.NoRequestTable = m.requestTable.Missing()
 	s.Commits = m.client.Commits()
 	s.Conflicts = m.commits.Conflicts()

@@ -141,9 +141,10 @@ func TestUpgradeStore(t *testing.T) {
 		d.store = d.backUp()
 		for _, want := range []bool{true, false} {
 			deploy(d, billings(&ids))
-			before := d.host.Stats().OldFormat
-			if changed, err := d.UpgradeStore(ctx); before != want || changed != want || err != nil || d.host.Stats().OldFormat {
-				t.Errorf("OldFormat was %t, and UpgradeStore = %t, %v, want %t", before, changed, err, want)
+			before := d.host.Stats().StoreFormat
+			changed, err := d.UpgradeStore(ctx)
+			if (before == "old") != want || changed != want || err != nil || d.host.Stats().StoreFormat != "current" {
+				t.Errorf("StoreFormat was %q, and UpgradeStore = %t, %v, want %t", before, changed, err, want)
 			}
 		}
 	}, storeMode)

@@ -46,6 +46,17 @@ func LoadFormat(ctx context.Context, b Backend) (*Format, error) {
 // Current reports whether the store has the current format. It is false if f is nil.
 func (f *Format) Current() bool { return f != nil && f.current.Load() }
 
+// Name returns the value of Stats.StoreFormat. The Format of a kind without handlers is nil.
+func (f *Format) Name() string {
+	switch {
+	case f == nil:
+		return "any"
+	case f.Current():
+		return "current"
+	}
+	return "old"
+}
+
 // Follow reads the format until it is current or ctx is done. An operator's request misses a host that is
 // starting, or that cannot be reached. Follow returns at once if f is nil.
 func (f *Format) Follow(ctx context.Context) {
