@@ -14,7 +14,7 @@ import (
 
 // A broadcast is kept for recentFor, so that members that missed it can request it. Its ID is
 // kept for rememberFor, to suppress duplicates. After that only the highest sequence number of
-// each process is kept, and covers all lower ones: a member that was paused for minutes still
+// each run is kept, and covers its lower ones: a member that was paused for minutes still
 // forwards the broadcasts in its queue.
 const (
 	recentFor    = 10 * time.Second
@@ -29,11 +29,23 @@ type Log struct {
 	recent []recentBroadcast
 	seen   map[message.BroadcastID]time.Time // time of receipt; its iteration order must not affect behavior
 	order  []message.BroadcastID             // of seen, oldest first
-	past   map[liveness.UID]uint64           // by process: the highest Seq that has expired from seen
+	past   map[run]uint64                    // the highest Seq that has expired from seen
 	sum    uint64                            // XOR of the ID hashes in recent
 	seq    uint64                            // number of broadcasts that this node has sent
 	next   time.Time
 }
+
+// countBits is the number of bits of a sequence number that follow the epoch of its origin.
+const countBits = 20
+
+// A run identifies the broadcasts of one process. Runs have no order, because the epoch falls if a node restarts
+// from a backup with a slow clock. A process whose count overflows continues as another run.
+type run struct {
+	uid   liveness.UID
+	epoch uint64
+}
+
+func runOf(id message.BroadcastID) run { return run{id.UID, id.Seq >> countBits} }
 
 type recentBroadcast struct {
 	msg *message.Broadcast
@@ -59,7 +71,7 @@ func (b *Log) Deadline() time.Time { return b.next }
 // Originate adds a broadcast of this node, whose record is self, and returns it.
 func (b *Log) Originate(now time.Time, self *liveness.Rec, topic string, body []byte) *message.Broadcast {
 	b.seq++
-	m := &message.Broadcast{From: self.Node, UID: self.UID, Seq: self.Epoch<<20 + b.seq, Topic: topic, Body: body}
+	m := &message.Broadcast{From: self.Node, UID: self.UID, Seq: self.Epoch<<countBits + b.seq, Topic: topic, Body: body}
 	b.Add(now, m)
 	return m
 }
@@ -67,7 +79,7 @@ func (b *Log) Originate(now time.Time, self *liveness.Rec, topic string, body []
 // knows reports whether a broadcast is a duplicate.
 func (b *Log) knows(id message.BroadcastID) bool {
 	_, ok := b.seen[id]
-	return ok || id.Seq <= b.past[id.UID]
+	return ok || id.Seq <= b.past[runOf(id)]
 }
 
 // Add remembers a broadcast and reports whether it is new.
@@ -77,7 +89,7 @@ func (b *Log) Add(now time.Time, m *message.Broadcast) bool {
 		return false
 	}
 	if b.seen == nil {
-		b.seen, b.past = make(map[message.BroadcastID]time.Time), make(map[liveness.UID]uint64)
+		b.seen, b.past = make(map[message.BroadcastID]time.Time), make(map[run]uint64)
 	}
 	b.seen[id] = now
 	b.order = append(b.order, id)
@@ -102,7 +114,7 @@ func (b *Log) trim(now time.Time) {
 		if len(b.past) >= rememberMax {
 			clear(b.past)
 		}
-		b.past[id.UID] = max(b.past[id.UID], id.Seq)
+		b.past[runOf(id)] = max(b.past[runOf(id)], id.Seq)
 	}
 	b.order = slices.Delete(b.order, 0, n)
 }

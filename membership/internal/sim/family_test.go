@@ -133,6 +133,14 @@ func TestRemovedNodeReturnsFromTheRingOfItsSeeds(t *testing.T) {
 	}
 }
 
+// A node restarts from a backup with a slow clock, so its epoch falls. No member has kept the record of its previous
+// run, but one remembers a broadcast of that run (I16).
+func TestBroadcastOfALowerEpochIsDelivered(t *testing.T) {
+	if _, failure := sim.Play(sim.Draw(767797569574), nil); failure != nil {
+		t.Error(failure)
+	}
+}
+
 // Third rings insert both sides of a fork, so a reload splits entries by the homes of their authors (I4).
 func TestReloadSplitsEntriesOfMixedHomes(t *testing.T) {
 	forks := family(t, "forks")
