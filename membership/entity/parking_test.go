@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
@@ -331,6 +332,23 @@ func TestSuspectsStartOneAtATimeAndThenFaster(t *testing.T) {
 		for i := range count {
 			b.wantBalance("k"+strconv.Itoa(i), 1)
 		}
+	})
+}
+
+func TestNewRowThatLooksLikeASuspectIsOnTime(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank, s *faultyStore) {
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		b.onAlarm.Store(j.hook(0, nil))
+		for crashes := 1; crashes < store.MaxCrashes; crashes++ {
+			mark := time.Duration(store.MarkFor(store.StatusCrashed, crashes)) * time.Microsecond
+			due := time.Now().Truncate(time.Second).Add(5*time.Second + mark)
+			b.succeed(deposit.EnqueueAt(t.Context(), s, "message", 1, due))
+			b.remind("alarm", time.Until(due))
+			elapse(time.Until(due))
+			j.await(t, 2*crashes, time.Second)
+		}
+		j.wantFirstAttempts(t, 2*(store.MaxCrashes-1))
 	})
 }
 

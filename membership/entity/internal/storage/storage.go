@@ -17,7 +17,7 @@ import (
 
 const (
 	// SendDelay is the time for which a new message is left to its sender.
-	SendDelay = 2 * time.Second
+	SendDelay = store.SendDelay
 
 	// MaxBackoff limits the time by which a claim postpones a row.
 	MaxBackoff = time.Hour

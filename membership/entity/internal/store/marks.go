@@ -17,6 +17,9 @@ const (
 // LongPostponement is the least delay of an entity.RetryAfter that gets a mark, which adds up to a second.
 const LongPostponement = 30 * time.Second
 
+// SendDelay is the time from the commit of a message until its first Due.
+const SendDelay = 2 * time.Second
+
 // MaxCrashes is the number of crashes at which a row is parked.
 const MaxCrashes = 4
 
@@ -51,6 +54,12 @@ func Decode(r Row) Row {
 	r.Status, r.Crashes = decodeMark(r.Due, r.Attempts)
 	r.Error = "" // it may be that of an earlier attempt, or of the key's previous alarm
 	return r
+}
+
+// IsFirstDue reports whether a row still has the Due that it was created with. That is no mark, although a few times
+// in a million it looks like one.
+func IsFirstDue(due, created time.Time) bool {
+	return due.Equal(created) || due.Equal(created.Add(SendDelay))
 }
 
 func decodeMark(due time.Time, attempts int) (_ Status, crashes int) {

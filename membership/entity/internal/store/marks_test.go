@@ -42,3 +42,12 @@ func TestDecode(t *testing.T) {
 		}
 	}
 }
+
+func TestIsFirstDue(t *testing.T) {
+	created := time.Now()
+	for delay, want := range map[time.Duration]bool{0: true, SendDelay: true, time.Microsecond: false, 10 * time.Second: false} {
+		if got := IsFirstDue(created.Add(delay), created); got != want {
+			t.Errorf("IsFirstDue = %t for a Due %v after Created, want %t", got, delay, want)
+		}
+	}
+}

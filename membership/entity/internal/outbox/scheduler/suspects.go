@@ -113,6 +113,10 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	if expired || len(s.suspects.waiting) == 0 {
 		s.suspects.since = time.Now()
 	}
+	if b.marked == nil {
+		b.marked = make(map[string]time.Time)
+	}
+	b.marked[header.ID] = header.Due
 	b.changes = append(b.changes, c)
 	return queue.Taken
 }

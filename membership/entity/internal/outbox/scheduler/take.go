@@ -21,6 +21,8 @@ type batch struct {
 	changes []store.Change
 	places  map[string]place // by placeName
 	keys    map[string]bool  // that are having their turn
+
+	marked map[string]time.Time // by ID, the Due of each suspect that it postpones
 }
 
 // A place is the room that a lane has reserved for a row.
@@ -294,6 +296,11 @@ func (s *Scheduler) commit(b *batch) int {
 			s.startLeasedLocked(p, r, began)
 			s.vacateLocked(place)
 			delete(b.places, name)
+			continue
+		}
+		// A header of the adapter lacks Created, so only the changed row shows that it was no suspect.
+		if due, ok := b.marked[row.ID]; ok && row.Attempts == 0 && store.IsFirstDue(due, row.Created) {
+			s.returnLocked(&ending{record: &record{Message: row.Message, lease: held}, again: time.Now()})
 			continue
 		}
 		s.noteChangedLocked(row, held)
