@@ -200,6 +200,73 @@ func TestMessageInDoubtFollowsAHostThatReturnsAndRestarts(t *testing.T) {
 	})
 }
 
+// The sender is cut off meanwhile, so only other hosts can tell it whether the receiver has drained.
+func TestMessageInDoubtIsRepeatedOnlyAfterADrain(t *testing.T) {
+	restart := func(b *bank, id string) {
+		b.Kill(id)
+		b.start(b.Restart(id))
+	}
+	tests := []struct {
+		name     string
+		change   func(*bank)
+		repeated bool
+	}{
+		{"drain and restart", func(b *bank) { b.drain("n3"); restart(b, "n3") }, true},
+		{"drain and exit", func(b *bank) { b.drain("n3"); b.Node("n3").Close() }, true},
+		{"drain and kill", func(b *bank) { b.drain("n3"); b.Kill("n3") }, true},
+		{"rolling restart", func(b *bank) {
+			for _, id := range []string{"n3", "n1"} {
+				b.drain(id)
+				restart(b, id)
+			}
+		}, true},
+		{"crash", func(b *bank) { restart(b, "n3") }, false},
+		{"crash after a resume", func(b *bank) {
+			b.drain("n3")
+			if err := b.hosts["n3"].Resume(b.t.Context()); err != nil {
+				b.t.Fatal(err)
+			}
+			elapse(time.Second)
+			restart(b, "n3")
+		}, false},
+	}
+	for _, tt := range tests {
+		for _, arrives := range []bool{false, true} {
+			t.Run(tt.name+",arrives="+strconv.FormatBool(arrives), func(t *testing.T) {
+				withMemoryBank(t, entity.Kind[account]{FailoverDelay: -1}, func(t *testing.T, b *bank, from, to string) {
+					b.deposit(to, 1, 1)
+					var runs atomic.Int64
+					b.duringDeposits(func(*accountTx) error {
+						runs.Add(1)
+						elapse(time.Second / 2)
+						return nil
+					})
+					b.Network().Change("n2", "n3", func(f *transporttest.Faults) { f.Hold = !arrives })
+					b.sendDeposits(from, to, 1)
+					elapse(time.Second / 10)
+					b.Partition("n2")
+					b.Network().Reset("n2", "n3")
+					elapse(20 * time.Second)
+					tt.change(b)
+					b.Heal()
+					elapse(3 * time.Minute)
+
+					var want int64
+					if arrives || tt.repeated {
+						want = 1
+					}
+					if got := runs.Load(); got != want {
+						t.Errorf("the handler ran %d times, want %d", got, want)
+					}
+					if n := b.hosts["n2"].MessagesInMemory(); n != 0 {
+						t.Errorf("the sender still holds %d messages", n)
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestDrainHandsOverUndeliveredMessages(t *testing.T) {
 	var recovered atomic.Bool
 	tests := []struct {

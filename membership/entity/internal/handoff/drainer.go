@@ -230,7 +230,10 @@ func (d *Drainer) released(ctx context.Context, epoch table.Epoch, resumes int64
 	defer cancel()
 	stop := context.AfterFunc(epoch.Context, cancel)
 	defer stop()
-	req := protocol.StatusRequest{Drained: d.Instance.Name + "/" + strconv.FormatInt(resumes, 10)}
+	req := protocol.StatusRequest{
+		Drained:    d.Instance.Name + "/" + strconv.FormatInt(resumes, 10),
+		Remembered: d.Table.RememberedDrains(),
+	}
 	_, missing := d.Settler.survey(ctx, epoch.Placement, epoch.PeerIDs(), req, func(s protocol.Status) bool { return !s.Sending })
 	return missing == nil
 }

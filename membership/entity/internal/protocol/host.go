@@ -26,6 +26,13 @@ type StatusRequest struct {
 	Drained string `cbor:"1,keyasint,omitempty"` // identifies the caller's drain, if it is about to stop
 	Store   bool   `cbor:"2,keyasint,omitempty"` // the caller settles in store mode
 	List    bool   `cbor:"3,keyasint,omitempty"` // the caller is a coordinator, and asks for all owners
+
+	// Remembered, with Drained, passes on the instances that the caller knows to have drained, with the
+	// milliseconds for which each must still be remembered.
+	Remembered map[string]uint32 `cbor:"4,keyasint,omitempty"`
+
+	// About asks whether an instance has drained.
+	About string `cbor:"5,keyasint,omitempty"`
 }
 
 // A Status is a host's reply to another host that settles or drains.
@@ -48,6 +55,9 @@ type Status struct {
 
 	// Silent maps the members whose failover delay is running to the milliseconds that remain.
 	Silent map[string]uint32 `cbor:"10,keyasint,omitempty"`
+
+	// Drained answers StatusRequest.About.
+	Drained bool `cbor:"11,keyasint,omitempty"`
 }
 
 // A Pause is an operator's latest decision about the delivery to a kind. The zero value is none.

@@ -7,16 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/transport"
-	"github.com/clusterluck/clusterluck/transport/genserver"
 )
-
-// doubtTime is how long a message in doubt waits for a host that is down, and how long the receipt of
-// a detached one is kept for its next host. An idle entity keeps receipts no longer.
-const doubtTime = 2 * time.Minute
 
 var errDetached = errors.New("another host has taken over the message")
 
@@ -35,6 +29,7 @@ type Message struct {
 	doubt     *protocol.Doubt // the last attempt that may have taken effect
 	watched   *protocol.Doubt // the argument of the last watchHost
 	downSince time.Time       // of the host in doubt
+	fate      fate            // of the host in doubt
 
 	lost     bool // no further attempt is safe
 	ended    bool // it has taken effect, or was closed
@@ -63,6 +58,7 @@ func (t *Target) Deliver(ctx context.Context, key string, inv protocol.Invocatio
 	if err != nil {
 		return t.router.Undelivered(key, t.event, err)
 	}
+	m.learnFate(ctx, t.router)
 	_, err = run[[]byte](ctx, &call{router: t.router, key: key, event: t.event, policy: ExactlyOnce, inv: inv, message: m})
 
 	m.mu.Lock()
@@ -129,7 +125,7 @@ func (m *Message) Detach() (doubt *protocol.Doubt, ok bool) {
 	if router, key, seq := m.router, m.key, m.call.Seq; router != nil {
 		// Closing the call now would let this node's next one drop the receipt.
 		m.router = nil
-		time.AfterFunc(doubtTime, func() { router.calls.close(key, seq) })
+		time.AfterFunc(DoubtTime, func() { router.calls.close(key, seq) })
 	}
 	return doubt, true
 }
@@ -191,6 +187,7 @@ func (m *Message) end(c *call, err error) (again bool) {
 	m.doubt = m.newDoubtLocked(*host)
 	m.doubt.Survived = errors.Is(err, transport.ErrStopped)
 	m.downSince = time.Time{}
+	m.fate = fateUnknown
 	m.watchLocked(c.router) // the next attempt may be far back in the queue
 	return false
 }
@@ -214,39 +211,52 @@ func (m *Message) checkRepeatLocked(r *Router, host Host) error {
 	if _, down := p.Down[d.Host]; down {
 		d.Down = true
 	}
-	if d.Down && m.downSince.IsZero() {
-		m.downSince = time.Now()
-	}
 	m.watchLocked(r)
-	current := p.Hosts[d.Host].Instance.Name
 	switch {
 	case !host.Instance.Extended:
 		m.lost = true
 		return fmt.Errorf("host %s runs a release that keeps no receipts of messages", host.ID)
-	case current == d.Instance:
+	case m.fate == fateDrained || !mayHaveCrashed(d, p):
 		return nil
-	case current != "" && (d.Down || !d.Survived && !sameProcess(current, d.Instance)):
-		m.lost = true
-		return fmt.Errorf("host %s has restarted", d.Host)
-	case d.Down:
-		m.lost = time.Since(m.downSince) >= doubtTime
-		return fmt.Errorf("host %s is down", d.Host)
 	}
-	return nil
+
+	if m.downSince.IsZero() {
+		m.downSince = time.Now()
+	}
+	m.lost = m.fate == fateCrashed || time.Since(m.downSince) >= DoubtTime
+	if _, replaced := p.Hosts[d.Host]; replaced {
+		return fmt.Errorf("host %s has restarted", d.Host)
+	}
+	return fmt.Errorf("host %s is down", d.Host)
+}
+
+// learnFate finds out whether a host in doubt that seems to have crashed has drained instead.
+func (m *Message) learnFate(ctx context.Context, r *Router) {
+	m.mu.Lock()
+	d, p := m.doubt, r.Placement()
+	needed := d != nil && m.fate == fateUnknown && mayHaveCrashed(d, p)
+	m.mu.Unlock()
+	if !needed {
+		return
+	}
+	fate := r.askFate(ctx, p, d)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.fate = fate
 }
 
 // watchLocked starts watchHost if the receipt is in the memory of a host that may have crashed.
 func (m *Message) watchLocked(r *Router) {
 	d := m.doubt
-	mayHaveCrashed := d.Down || !d.Survived
-	if mayHaveCrashed && !m.lost && m.watched != d && !protocol.ParseInstance(d.Instance).Stored() {
+	unconfirmed := d.Down || !d.Survived
+	if unconfirmed && !m.lost && m.watched != d && !protocol.ParseInstance(d.Instance).Stored() {
 		m.watched = d
 		go m.watchHost(r, d)
 	}
 }
 
 // watchHost asks the host in doubt for its instance until it replies, which shows whether it has
-// survived. It could otherwise drain and restart between two attempts, which would look like a crash.
+// survived. The other hosts remember its drain only for a time, and not at all in earlier releases.
 func (m *Message) watchHost(r *Router, d *protocol.Doubt) {
 	instance := r.awaitInstance(d.Host)
 	m.mu.Lock()
@@ -259,32 +269,6 @@ func (m *Message) watchHost(r *Router, d *protocol.Doubt) {
 	if m.doubt == d {
 		m.watched = nil // it may go down again
 		m.downSince = time.Time{}
-	}
-}
-
-// awaitInstance returns the instance of the kind's host on a node, which need not be announced. It
-// returns "" if there is no reply within doubtTime.
-func (r *Router) awaitInstance(node string) string {
-	kernel := r.cluster.Kernel()
-	ctx, cancel := context.WithTimeout(context.Background(), doubtTime)
-	defer cancel()
-	var backoff flow.Backoff
-	for {
-		p := r.Placement()
-		if _, live := p.Peers[node]; live || node == r.cluster.ID() {
-			status, err := genserver.Call[protocol.Status](ctx, kernel, protocol.HostServer(r.kind)+"@"+node, protocol.StatusEvent, protocol.StatusRequest{})
-			if err == nil {
-				return status.Instance
-			}
-		}
-		select {
-		case <-kernel.Done():
-			return ""
-		default:
-		}
-		if !backoff.Wait(ctx, time.Second, p.Outdated) {
-			return ""
-		}
 	}
 }
 

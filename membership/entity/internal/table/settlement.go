@@ -87,12 +87,17 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.barrier.noteDrain(from, req.Drained)
+	if req.Drained != "" {
+		t.drained.note(req, time.Now())
+		t.drained.prune(t.epoch.Placement, time.Now())
+	}
 	s := protocol.Status{
 		Placement:  t.epoch.ID,
 		Instance:   t.config.Instance.Name,
 		Generation: t.barrier.generation,
 		Lists:      req.List,
 		Sending:    t.sendingLocked(from),
+		Drained:    time.Now().Before(t.drained[req.About]),
 	}
 	if t.failover.waiting() {
 		// Answer on behalf of the silent member, for which the caller may not be waiting.

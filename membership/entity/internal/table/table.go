@@ -88,6 +88,7 @@ type Table struct {
 	parcelTo string // the node to which a parcel of messages is in flight, if any
 
 	barrier  barrier
+	drained  drainedHosts
 	mode     mode
 	failover failover
 	losses   losses
@@ -127,6 +128,7 @@ func New(life context.Context, config Config, p *route.Placement) *Table {
 		queues:     make(map[string][]*entry),
 		inFlight:   make(map[*Shipment]struct{}),
 		barrier:    barrier{self: config.Self, drains: make(map[string]string)},
+		drained:    make(drainedHosts),
 		mode:       newMode(config),
 		failover:   failover{silent: make(map[string]*silence)},
 	}
@@ -164,6 +166,7 @@ func (t *Table) Apply(p *route.Placement) {
 	t.endEpoch()
 	t.epoch.Context, t.endEpoch = context.WithCancel(t.life)
 	t.barrier.follow(old, p)
+	t.drained.prune(p, time.Now())
 	t.mode.follow(old, p)
 	if !p.Out {
 		t.losses.abandoned = 0
