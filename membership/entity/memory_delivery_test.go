@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -265,6 +266,57 @@ func TestMessageInDoubtIsRepeatedOnlyAfterADrain(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The sender knows of the drain, but is then cut off from the host that has the receipt.
+func TestMessageInDoubtWaitsForTheSuccessorOfADrainedHost(t *testing.T) {
+	sum := func(here *account, arrived account) { here.Balance += arrived.Balance }
+	withMemoryBank(t, entity.Kind[account]{FailoverDelay: -1, Merge: sum}, func(t *testing.T, b *bank, from, to string) {
+		for i := 0; !slices.Equal(b.Node("n1").Ring().AppendOwners(nil, to, 2), []string{"n3", "n1"}); i++ {
+			to = "to" + strconv.Itoa(i)
+		}
+		b.loseNextReply(to, func(*accountTx) {})
+		b.sendDeposits(from, to, 1)
+		elapse(20 * time.Millisecond) // less than the first backoff
+		b.drain("n3")
+		b.Partition("n2")
+		b.Network().Reset("n2", "n1")
+		b.Network().Reset("n2", "n3")
+		elapse(70 * time.Second)
+		b.Heal()
+		elapse(3 * time.Minute)
+		b.wantBalance(to, 1)
+	})
+}
+
+func TestMessageInDoubtIsNotRepeatedWhenAReplacementDrains(t *testing.T) {
+	withBank(t, 4, false, entity.Kind[account]{FailoverDelay: -1}, func(t *testing.T, b *bank) {
+		from, to, log := b.keyOf("n2"), b.keyOf("n3"), b.keyOf("n1")
+		b.Kill("n4") // the sender cannot rule out that n4 remembers a drain
+		elapse(30 * time.Second)
+		var runs atomic.Int64
+		b.duringDeposits(func(tx *accountTx) error {
+			if tx.Key() != to {
+				return nil
+			}
+			deposit.Send(tx, log, 1)
+			if runs.Add(1) == 1 {
+				b.Network().Change("n3", "n2", func(f *transporttest.Faults) { f.Hold = true })
+			}
+			return nil
+		})
+		b.sendDeposits(from, to, 1)
+		elapse(50 * time.Millisecond)
+
+		b.Kill("n3")
+		b.Network().Reset("n2", "n3")
+		b.Network().Heal("n2", "n3")
+		b.start(b.Restart("n3"))
+		elapse(10 * time.Second)
+		b.drain("n3")
+		elapse(3 * time.Minute)
+		b.wantBalance(log, 1)
+	})
 }
 
 func TestDrainHandsOverUndeliveredMessages(t *testing.T) {

@@ -78,7 +78,7 @@ type Doubt struct {
 	// returned after it was down.
 	Survived bool `cbor:"6,keyasint,omitempty"`
 
-	// Down reports that the host has been declared down since, and has not been seen to return.
+	// Down reports that the host has been declared down or replaced since, and has not been seen to return.
 	Down bool `cbor:"7,keyasint,omitempty"`
 }
 

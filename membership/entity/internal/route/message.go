@@ -216,14 +216,20 @@ func (m *Message) checkRepeatLocked(r *Router, host Host) error {
 	case !host.Instance.Extended:
 		m.lost = true
 		return fmt.Errorf("host %s runs a release that keeps no receipts of messages", host.ID)
-	case m.fate == fateDrained || !mayHaveCrashed(d, p):
+	case !mayHaveCrashed(d, p):
+		return nil
+	case m.fate == fateDrained && len(p.DownHosts()) == 0: // any host may have taken the receipt
 		return nil
 	}
 
+	d.Down = true // the placement stops showing a replacement when that drains
 	if m.downSince.IsZero() {
 		m.downSince = time.Now()
 	}
 	m.lost = m.fate == fateCrashed || time.Since(m.downSince) >= DoubtTime
+	if m.fate == fateDrained {
+		return fmt.Errorf("host %s has drained, and host %s is down", d.Host, p.DownHosts()[0])
+	}
 	if _, replaced := p.Hosts[d.Host]; replaced {
 		return fmt.Errorf("host %s has restarted", d.Host)
 	}
