@@ -21,7 +21,7 @@ type state struct {
 	Ring     string    `json:"ring"` // empty if it has none
 	Alone    bool      `json:"alone"`
 	Agree    bool      `json:"agree"`             // all members that are alive have the same ring
-	Waiting  string    `json:"waiting,omitempty"` // the members that are behind, if Agree is false
+	Waiting  string    `json:"waiting,omitempty"` // why Agree is false, such as "waiting for b"
 	Sentence string    `json:"sentence"`          // a human-readable summary of the whole cluster
 	Trouble  bool      `json:"trouble"`           // Sentence reports a problem
 
@@ -224,7 +224,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case len(away) == 0 && v.Agree:
 		return fmt.Sprintf("All %d nodes agree.", n), false
 	case len(away) == 0:
-		return "The ring has not converged yet: waiting for " + safeID(v.Waiting) + ".", true
+		return "The ring has not converged yet: " + safeID(v.Waiting) + ".", true
 	case len(away) > 3, len(away) > 1 && len(strings.Join(away, ", ")) > 100: // the page lists the names below
 		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
 	}
@@ -233,7 +233,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case n == 1:
 		rest = "only this node is up"
 	case !v.Agree:
-		rest = "the others have not converged yet: waiting for " + safeID(v.Waiting)
+		rest = "the others have not converged yet: " + safeID(v.Waiting)
 	}
 	return strings.Join(away, ", ") + "; " + rest + ".", true
 }
