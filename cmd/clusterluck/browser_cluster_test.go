@@ -82,9 +82,10 @@ func (b *tab) readable(name string) {
 
 // At any size, the members that are down must be visible without scrolling.
 func TestBrowserShowsProblemsFirst(t *testing.T) {
-	for _, n := range []int{5, 200} {
+	// At the pace of LAN, 200 nodes in one process can saturate two cores, and then keep suspecting each other.
+	for n, profile := range map[int]membership.Profile{5: membership.LAN, 200: membership.WAN} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			nodes, nw, page := pods(t, n)
+			nodes, nw, page := podsWithProfile(t, n, profile)
 			nodes[0].RegisterEntityHost(membership.EntityHost{Stats: cartStats})
 			down, stopped := nodes[n-2:], nodes[n-3]
 			if err := stopped.Close(); err != nil {
