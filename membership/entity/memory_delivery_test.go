@@ -356,7 +356,10 @@ func TestDrainHandsOverUndeliveredMessages(t *testing.T) {
 
 // The sender repeats the parcel after its timeout, while the receiver already delivers the messages.
 func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
-	withMemoryBank(t, entity.Kind[account]{}, func(t *testing.T, b *bank, from, to string) {
+	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		from, to := b.keyOf("n2"), b.keyOf("n1")
+		b.drain("n3") // a parcel may go to any host, and only the replies of n1 will be late
+		b.deposit(to, 1, 1)
 		b.duringDeposits(func(*accountTx) error { return errOverdrawn })
 		b.sendDeposits(from, to, 5)
 		elapse(10 * time.Second)
@@ -368,8 +371,8 @@ func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
 		drained := make(chan error)
 		go func() { drained <- b.hosts["n2"].Drain(b.within(time.Minute)) }()
 		elapse(8 * time.Second)
-		b.wantBalance(to, 5)
-		if !b.hosts["n2"].Stats().Settling {
+		b.wantBalance(to, 6)
+		if sender := b.hosts["n2"]; !sender.Stats().Settling || sender.MessagesInMemory() != 5 {
 			t.Error("no parcel is open")
 		}
 		b.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = false })
@@ -377,7 +380,7 @@ func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(time.Minute)
-		b.wantBalance(to, 5)
+		b.wantBalance(to, 6)
 	})
 }
 
