@@ -3,7 +3,7 @@
 // The tests of this file open the live page in a browser. They need chromium or
 // google-chrome on PATH:
 //
-//	go test -tags browser -run Browser .
+//	go test -timeout 30m -tags browser -run Browser .
 //
 // BROWSER_SCREENSHOTS names a directory in which to save screenshots.
 package main
