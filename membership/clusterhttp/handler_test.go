@@ -107,6 +107,22 @@ type picture struct {
 	Arcs   [][2]uint64
 }
 
+func TestStateGivesTheErrorOfASeed(t *testing.T) {
+	c, err := membership.Start(t.Context(), membership.Config{
+		ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie(), Profile: membership.Local,
+		Discover: func(context.Context) ([]string, error) { return nil, io.ErrUnexpectedEOF },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	_, url := serve(t, c, "")
+	got := decode[struct{ Waiting string }](t, url+"/api/v1/state").Waiting
+	if want := "no cluster joined yet (last seed error: "; !strings.HasPrefix(got, want) {
+		t.Errorf("waiting = %q, want the prefix %q", got, want)
+	}
+}
+
 // The arcs must cover the whole circle, in proportion to the nodes' shares.
 func TestArcsMatchShares(t *testing.T) {
 	_, url := serve(t, cluster(t, "a", "b", evil)[1], "")

@@ -185,7 +185,19 @@ func (h *Handler) waiting(ctx context.Context) string {
 		return ""
 	}
 	text := strings.TrimPrefix(err.Error(), "membership: not converged: ")
-	return strings.TrimSuffix(text, ": "+errLate.Error())
+	return strings.Replace(text, ": "+errLate.Error(), "", 1) // a seed's error may follow it
+}
+
+// shortReason escapes the result of waiting, and shortens it for the headline. It removes whole words
+// from the end, because parts of two IDs would read as one.
+func shortReason(reason string) string {
+	const limit = 100
+	reason = escape(reason)
+	if len(reason) <= limit {
+		return reason
+	}
+	end := strings.LastIndex(reason[:limit], " ") + 1
+	return reason[:end] + "[...]"
 }
 
 // sayClient is say for a client, which cannot tell whether the members agree.
@@ -224,7 +236,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case len(away) == 0 && v.Agree:
 		return fmt.Sprintf("All %d nodes agree.", n), false
 	case len(away) == 0:
-		return "The ring has not converged yet: " + safeID(v.Waiting) + ".", true
+		return "The ring has not converged yet: " + shortReason(v.Waiting) + ".", true
 	case len(away) > 3, len(away) > 1 && len(strings.Join(away, ", ")) > 100: // the page lists the names below
 		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
 	}
@@ -233,7 +245,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case n == 1:
 		rest = "only this node is up"
 	case !v.Agree:
-		rest = "the others have not converged yet: " + safeID(v.Waiting)
+		rest = "the others have not converged yet: " + shortReason(v.Waiting)
 	}
 	return strings.Join(away, ", ") + "; " + rest + ".", true
 }
