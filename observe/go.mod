@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261231180547-7747e9298288
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261231192331-000c12b058bb
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261230131142-401bf0cc4e35
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
