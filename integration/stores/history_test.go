@@ -36,9 +36,10 @@ const (
 type operation struct {
 	id           int
 	key, event   string
-	call, result int64 // logical times
-	runs         int   // executions of the handler
-	rank         int   // of an unknown deletion: the number of those that began earlier
+	call, result int64  // logical times
+	runs         int    // executions of the handler
+	rank         int    // of an unknown deletion: the number of those that began earlier
+	basis        string // of an unknown append: the list before it, according to a reply that shows it
 	outcome      outcome
 	reply        reply
 }
@@ -106,7 +107,7 @@ func (h *history) check() error {
 		ops := effective(byKey[key])
 		switch result, info := porcupine.CheckOperationsVerbose(model, ops, time.Minute); result {
 		case porcupine.Unknown:
-			return fmt.Errorf("key %s: the check of %d operations timed out", key, len(ops))
+			return fmt.Errorf("key %s: the check of %d operations timed out:\n%s", key, len(ops), explain(ops, info))
 		case porcupine.Illegal:
 			return fmt.Errorf("key %s: %w:\n%s", key, errNotLinearizable, explain(ops, info))
 		}
@@ -118,10 +119,6 @@ func (h *history) check() error {
 // exponential in the number of unknown outcomes, so it omits those that no reply
 // can depend on. It also omits those without effect: a reply that shows one is a violation.
 func effective(ops []*operation) []porcupine.Operation {
-	var seen strings.Builder
-	for _, op := range ops {
-		seen.WriteString(op.reply.List)
-	}
 	var list []porcupine.Operation
 	deletions := 0
 	for _, op := range ops {
@@ -131,14 +128,29 @@ func effective(ops []*operation) []porcupine.Operation {
 		case op.outcome == unknown && op.event == opDelete && op.runs > 0:
 			p.Return, op.rank = math.MaxInt64, deletions
 			deletions++
-		case op.outcome == unknown && op.event == opAppend && strings.Contains(seen.String(), entry(op.id)):
-			p.Return = math.MaxInt64
+		case op.outcome == unknown && op.event == opAppend:
+			basis, seen := listBefore(ops, op.id)
+			if !seen {
+				continue
+			}
+			p.Return, op.basis = math.MaxInt64, basis
 		default:
 			continue
 		}
 		list = append(list, p)
 	}
 	return list
+}
+
+// listBefore returns what precedes an operation's entry in the first reply that shows it.
+func listBefore(ops []*operation, id int) (list string, seen bool) {
+	wanted := entry(id)
+	for _, op := range ops {
+		if before, _, found := strings.Cut(op.reply.List, wanted); found {
+			return before, true
+		}
+	}
+	return "", false
 }
 
 // A modelState holds the list, the latest token, and the number of unknown deletions that have applied.
@@ -148,7 +160,8 @@ type modelState struct {
 }
 
 // model specifies one entity. Unknown deletions are interchangeable once they have begun, so it applies
-// them only in that order.
+// them only in that order. An unknown append applies only to its basis, because a reply contradicts any
+// other position.
 var model = porcupine.Model{
 	Init: func() any { return modelState{} },
 	Step: func(state, input, _ any) (bool, any) {
@@ -156,6 +169,9 @@ var model = porcupine.Model{
 		ok := op.outcome == unknown || op.reply.List == s.List
 		switch op.event {
 		case opAppend:
+			if op.outcome == unknown {
+				ok = op.basis == s.List
+			}
 			s.List += entry(op.id)
 		case opDelete:
 			s.List = ""
@@ -207,5 +223,38 @@ func TestHistoryWithManyUnknownDeletions(t *testing.T) {
 		if err := h.check(); emptied == deletions && err != nil || emptied > deletions && !errors.Is(err, errNotLinearizable) {
 			t.Errorf("%d deletions, and a list that is emptied %d times: got %v", deletions, emptied, err)
 		}
+	}
+}
+
+// Appends that have timed out can take effect together, in any order. The verdict must not need all orders.
+func TestHistoryWithManyUnknownAppends(t *testing.T) {
+	const appends = 20
+	var forward, backward string
+	for id := range appends {
+		forward += entry(id)
+		backward = entry(id) + backward
+	}
+	for name, tt := range map[string]struct {
+		reads []string
+		want  error
+	}{
+		"in order":  {[]string{forward}, nil},
+		"reversed":  {[]string{entry(appends - 1), backward}, nil},
+		"reordered": {[]string{forward, backward}, errNotLinearizable},
+		"repeated":  {[]string{forward + entry(0)}, errNotLinearizable},
+		"lost":      {[]string{forward, entry(0)}, errNotLinearizable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var h history
+			for range appends {
+				h.handled(h.begin("k", opAppend))
+			}
+			for _, list := range tt.reads {
+				h.end(h.begin("k", opRead), answered, reply{List: list})
+			}
+			if err := h.check(); !errors.Is(err, tt.want) {
+				t.Errorf("got error %v, want %v", err, tt.want)
+			}
+		})
 	}
 }
