@@ -16,3 +16,22 @@ use_local_remote() {
 	export GIT_CONFIG_KEY_0="url.file://$1.insteadOf" GIT_CONFIG_VALUE_0="https://$root"
 	export GIT_CONFIG_KEY_1=protocol.file.allow GIT_CONFIG_VALUE_1=always
 }
+
+# use_temporary_cache DIR makes the go command keep modules in DIR, so that an
+# unpublished version stays out of the real cache. That cache still supplies the
+# modules of other projects.
+use_temporary_cache() {
+	GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
+	GOFLAGS="$(go env GOFLAGS) -modcacherw"
+	export GOPROXY GOFLAGS GOMODCACHE=$1
+}
+
+# siblings DIR prints each module of this project that DIR/go.mod requires, with its version.
+siblings() {
+	awk -v root="$root" '$1 == "require" { $0 = $2 " " $3 } index($1, root) == 1 && $2 ~ /^v/ { print $1, $2 }' "$1/go.mod"
+}
+
+# final_versions prints the tagged versions that are not release candidates, oldest first.
+final_versions() {
+	git tag --list --sort=version:refname 'v[0-9]*' | sed /-/d
+}

@@ -30,7 +30,7 @@ stale() {
 		code+=(':!*_test.go' ':!*/testdata/*' ':!*.md' ':!*go.sum')
 		git merge-base --is-ancestor "$commit" HEAD 2>/dev/null && git diff --quiet "$commit" -- "${code[@]}" ||
 			echo "$module"
-	done < <(awk -v root="$root" '$1 == "require" { $0 = $2 " " $3 } index($1, root) == 1 && $2 ~ /^v/ { print $1, $2 }' "$1/go.mod")
+	done < <(siblings "$1")
 }
 
 # pin DIR moves the stale pins of a module to HEAD, and commits them.

@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Tags every released module at HEAD with one version, and prints the command
-# that publishes the tags. It pushes nothing. See docs/internals/releasing.md.
+# Adds a release commit to main, tags every released module at it, and prints the
+# command that publishes both. It pushes nothing. See docs/internals/releasing.md.
 #
-#   scripts/release.sh v0.1.0
+#   scripts/release.sh v1.0.0-rc.1
+#   scripts/release.sh v1.0.0
+#
+# The commit is prepared in a temporary clone, so a failure changes nothing here.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/modules.sh
@@ -12,18 +15,119 @@ fail() {
 	exit 2
 }
 
-version=${1-}
-# From v2 on, Go requires the major version in the module path.
-[[ $version =~ ^v[01](\.(0|[1-9][0-9]*)){2}$ ]] || fail "invalid version '$version': want v0.N.N or v1.N.N"
-git merge-base --is-ancestor HEAD main || fail "HEAD is not on main"
-git diff --quiet HEAD || fail "the working tree has uncommitted changes"
-scripts/pin.sh --check
+# tag_of DIR prints the tag that gives the module in DIR the new version.
+tag_of() {
+	local tag=$1/$version
+	echo "${tag#./}"
+}
 
+# rewrite FILE SCRIPT edits a file with sed, whose flag -i is not portable.
+rewrite() {
+	sed -E "$2" "$1" >"$tmp/rewritten"
+	cat "$tmp/rewritten" >"$1"
+}
+
+# update_changelog renames the first section, which must be unreleased or a release candidate's.
+update_changelog() {
+	local heading
+	heading=$(grep -n -m 1 '^## ' CHANGELOG.md) || fail "CHANGELOG.md has no section"
+	[[ $heading =~ [Uu]nreleased|-rc\. ]] || fail "CHANGELOG.md has no unreleased section at its top"
+	rewrite CHANGELOG.md "${heading%%:*}s/.*/## $version ($(date -u +%F))/"
+}
+
+# update_install_lines makes the pages install the new version.
+update_install_lines() {
+	local file line="(go (get|install) (-tool )?${root}[a-z/]*)@(main|v[0-9][-.0-9rc]*[0-9])"
+	for file in $(git grep -lE "$line" -- '*.md' ':!CHANGELOG.md' ':!docs/appendix'); do
+		rewrite "$file" "s#$line#\\1@$version#g"
+	done
+	rewrite README.md '/^- No version is tagged yet/d'
+}
+
+# require_siblings DIR makes a module require each of its siblings at the new version.
+require_siblings() {
+	local module
+	for module in $(siblings "$1" | cut -d ' ' -f 1); do
+		go -C "$1" mod edit -require="$module@$version"
+	done
+}
+
+# make_commit adds the release commit to the current branch, with its tags.
+#
+# A go.sum holds the checksums of the module's siblings, so they must be final and
+# fetchable first. Each module therefore gets a provisional tag, in dependency order.
+# A checksum covers only the module's own files, and so stays valid when the tag
+# moves to the finished commit.
+make_commit() {
+	local dir file
+	update_changelog
+	# Once a final version exists, new users should not install a release candidate.
+	if [[ $version != *-rc.* ]] || [ -z "$(final_versions)" ]; then
+		update_install_lines
+	fi
+	git commit -qam "all: release $version" -m "Every module requires its siblings at this version."
+
+	for dir in "${released[@]}"; do
+		require_siblings "$dir"
+		go -C "$dir" mod tidy
+		git commit -qa --amend --no-edit
+		git push -q "$tmp/remote.git" "HEAD:refs/tags/$(tag_of "$dir")"
+	done
+	# The unreleased modules replace their siblings, but must not list older versions.
+	for file in $(git grep -l "$root.* => " '*/go.mod'); do
+		require_siblings "${file%/go.mod}"
+	done
+	git commit -qa --amend --no-edit
+	git push -q --force "$tmp/remote.git" "${tags[@]/#/HEAD:refs/tags/}"
+}
+
+# verify checks the requirements and checksums against the final tags, because a
+# published version cannot be corrected.
+verify() {
+	local dir module required
+	export GOMODCACHE=$tmp/verified # without the provisional versions
+	for dir in "${released[@]}"; do
+		while read -r module required; do
+			[ "$required" = "$version" ] || fail "$dir/go.mod requires $module $required, want $version"
+			go -C "$dir" mod download "$module"
+		done < <(siblings "$dir")
+	done
+	git diff --quiet HEAD || fail "a go.sum is incomplete"
+}
+
+version=${1-}
+number='(0|[1-9][0-9]*)'
+# From v2 on, Go requires the major version in the module path.
+[[ $# = 1 && $version =~ ^v[01]\.$number\.$number(-rc\.$number)?$ ]] ||
+	fail "invalid version '$*': want v0.N.N or v1.N.N, optionally followed by -rc.N"
+[ "$(git branch --show-current)" = main ] || fail "the current branch is not main"
+git diff --quiet HEAD || fail "the working tree has uncommitted changes"
+if final_versions | grep -qxF "${version%-rc.*}"; then
+	fail "${version%-rc.*} is already released"
+fi
 tags=()
 for dir in "${released[@]}"; do
-	tag=$dir/$version
-	tags+=("${tag#./}")
+	tag=$(tag_of "$dir")
+	[ -z "$(git tag --list "$tag")" ] || fail "the tag $tag exists"
+	tags+=("$tag")
 done
-# One transaction creates all the tags, or none if one of them exists.
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+(
+	# A clone does not inherit an identity that is configured for this repository alone.
+	identity=$(git var GIT_COMMITTER_IDENT)
+	email=${identity#*<}
+	use_local_remote "$tmp/remote.git"
+	use_temporary_cache "$tmp/modules"
+	git clone -q -c user.name="${identity%% <*}" -c user.email="${email%%>*}" "$tmp/remote.git" "$tmp/tree"
+	cd "$tmp/tree"
+	make_commit
+	verify
+) >&2
+
+git fetch -q --no-tags "$tmp/tree" main
+git merge -q --ff-only FETCH_HEAD
+# One transaction creates all the tags, or none.
 printf 'create refs/tags/%s HEAD\n' "${tags[@]}" | git update-ref --stdin
 echo "git push --atomic origin main ${tags[*]}"

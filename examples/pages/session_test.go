@@ -3,6 +3,7 @@
 package pages_test
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"net/http"
@@ -29,12 +30,17 @@ type session struct {
 	terminal string               // the number of the current terminal
 	nodes    map[string]*exec.Cmd // the running nodes, by terminal
 	addrs    map[string]string    // the real address for each address on the page
+
+	// releaseGo is a go command that fetches a release. If it is set, the session uses no workspace.
+	releaseGo string
 }
 
 var (
 	addrPattern    = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 	servingPattern = regexp.MustCompile(`msg=serving http=(\S+) addr=(\S+)\n`)
 	elapsedPattern = regexp.MustCompile(`\t[\d.]+s\n`)
+	modulePattern  = regexp.MustCompile(`(?m)^github\.com/clusterluck/\S+ (.*)$`)
+	tagPattern     = regexp.MustCompile(`^v\d+\.\d+\.\d+(-rc\.\d+)?$`)
 )
 
 func newSession(t *testing.T) *session {
@@ -48,6 +54,8 @@ func newSession(t *testing.T) *session {
 		database: os.Getenv("TUTORIAL_DATABASE_URL"),
 		nodes:    make(map[string]*exec.Cmd),
 		addrs:    make(map[string]string),
+
+		releaseGo: os.Getenv("TUTORIAL_GO"),
 	}
 }
 
@@ -90,6 +98,8 @@ func (s *session) runLines(lines []string) string {
 		case words[0] == "sleep": // runBlock polls instead
 		case strings.HasPrefix(line, "export DATABASE_URL="):
 			s.env = append(s.env, "DATABASE_URL="+s.database)
+		case words[0] == "go" && s.releaseGo != "":
+			out.WriteString(s.runGo(words[1:]...))
 		case strings.HasPrefix(line, "go mod init "):
 			s.runGo(words[1:]...)
 			s.createWorkspace()
@@ -114,10 +124,25 @@ func (s *session) createWorkspace() {
 	s.runGo(args...)
 }
 
+// checkVersions checks that the new module uses one tagged version of all of this project's modules.
+func (s *session) checkVersions() {
+	list := s.runGo("list", "-m", "all")
+	ours := modulePattern.FindAllStringSubmatch(list, -1)
+	if len(ours) == 0 {
+		s.t.Fatalf("go list -m all shows no module of this project:\n%s", list)
+	}
+	for _, m := range ours {
+		s.t.Log(m[0])
+		if version := m[1]; version != ours[0][1] || !tagPattern.MatchString(version) {
+			s.t.Errorf("go list -m all shows %s, want one tagged version of all modules", m[0])
+		}
+	}
+}
+
 // runGo runs the go command, and returns its standard output.
 func (s *session) runGo(args ...string) string {
 	var stderr strings.Builder
-	cmd := exec.Command("go", args...)
+	cmd := exec.Command(cmp.Or(s.releaseGo, "go"), args...)
 	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, s.env, &stderr
 	out, err := cmd.Output()
 	if err != nil {

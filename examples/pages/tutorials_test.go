@@ -3,6 +3,7 @@
 package pages_test
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,11 +16,15 @@ import (
 //
 // It stops where a page first needs PostgreSQL, unless TUTORIAL_DATABASE_URL names an empty
 // database. TestPostgresTutorial in integration/stores sets that variable.
+//
+// To try a release, scripts/rehearse.sh sets TUTORIAL_PAGES to the directory of that release's pages,
+// and TUTORIAL_GO to a go command that can fetch it. The pages' install lines then run as written.
 func TestTutorialPages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	names, err := filepath.Glob("../../docs/tutorials/*.md")
+	dir := cmp.Or(os.Getenv("TUTORIAL_PAGES"), "../../docs/tutorials")
+	names, err := filepath.Glob(filepath.Join(dir, "*.md"))
 	if err != nil || len(names) == 0 {
 		t.Fatalf("found no tutorials: %v", err)
 	}
@@ -84,6 +89,9 @@ func follow(t *testing.T, page string) {
 		default:
 			t.Fatalf("unknown language %q", language)
 		}
+	}
+	if s.releaseGo != "" {
+		s.checkVersions()
 	}
 }
 
