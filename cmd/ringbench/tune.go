@@ -290,6 +290,9 @@ func (e *env) price(ctx context.Context, t *tuneCommand, c tune.Config, nodes me
 				out.Bytes = r.Value
 			}
 		}
+		if out.Lookup == 0 { // it would rank as the fastest
+			return cli.Failedf("cannot time every candidate: %s", strings.Join(m.Skipped, "; "))
+		}
 		rep.Candidates = append(rep.Candidates, out)
 	}
 	return nil

@@ -45,7 +45,7 @@ type clockSubject struct {
 }
 
 // Clocks measures vector clocks. It returns an error if they do not fit in
-// memory, or if ctx ends.
+// memory, if the system's clock is too coarse for timings, or if ctx ends.
 func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
 	if err := c.fits(); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
 		}
 		rows = append(rows, s.rows()...)
 	}
-	if err := newTimer(p, rows).time(ctx, out); err != nil {
+	if err := newTimer(p, rows, newStopwatch()).time(ctx, out); err != nil {
 		return nil, err
 	}
 	result.Sort(out.Rows, clockOrder())
@@ -130,7 +130,7 @@ func (s *clockSubject) build(t *timer, _ []string) (func(r *row) (*instance, err
 			return nil, fmt.Errorf("%s: %s: %w", s.title(), r.metric, err)
 		}
 		r.bytes = w.bytes(s.entries)
-		return &instance{row: r, run: w.timed(op, &t.sum)}, nil
+		return &instance{row: r, run: w.timed(t.watch, op, &t.sum)}, nil
 	}, nil
 }
 

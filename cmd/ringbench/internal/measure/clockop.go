@@ -163,11 +163,11 @@ func decodes(w *clockWork, n int) (sum int, err error) {
 }
 
 // timed returns a function that runs op n times and returns the elapsed time.
-func (w *clockWork) timed(op *clockOp, sum *int) func(n int) (time.Duration, error) {
+func (w *clockWork) timed(watch stopwatch, op *clockOp, sum *int) func(n int) (time.Duration, error) {
 	return func(n int) (time.Duration, error) {
-		start := time.Now()
+		start := watch()
 		got, err := op.loop(w, n)
-		took := time.Since(start)
+		took := watch() - start
 		*sum += got
 		return took, err
 	}

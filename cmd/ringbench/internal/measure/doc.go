@@ -20,6 +20,8 @@
 //   - A pass with too few quiet batches is repeated until the time allowed by
 //     Patience runs out. A row that still has too few is marked busy, and is never
 //     compared.
+//   - All times come from one stopwatch, whose resolution is checked first. A row
+//     whose batches last fewer than [ticksMin] of its ticks is skipped.
 //
 // A sample of a row is the median of the quiet batches of one instance; the
 // value of the row is the median of its samples.

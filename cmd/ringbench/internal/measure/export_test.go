@@ -78,7 +78,7 @@ func Quiet(times []float64, ns float64) bool {
 // ReferenceRun runs the reference n times, and returns the recorded times and the
 // best one.
 func ReferenceRun(n int) (times []float64, best float64) {
-	r := newReference()
+	r := newReference(newStopwatch())
 	for range n {
 		r.run()
 	}

@@ -57,7 +57,7 @@ func (c *Config) SetTopology(t *topology.Topology) {
 type Measured struct {
 	Rows      []result.Row
 	Reference result.Reference
-	Skipped   []string // configurations that cannot be built, with the reasons
+	Skipped   []string // configurations that cannot be built and rows that cannot be timed, with the reasons
 }
 
 // A subject is one configuration to measure.
@@ -85,7 +85,7 @@ func (s *subject) title() string { return fmt.Sprintf("%s with %d nodes", s.algo
 func (s *subject) exact(metric string, value float64) result.Row { return exactly(s, metric, value) }
 
 // Run measures every configuration. It returns an error if none can be built, if
-// they do not fit in memory, or if ctx is done.
+// they do not fit in memory, if the clock is too coarse for timings, or if ctx is done.
 func Run(ctx context.Context, c Config) (*Measured, error) {
 	if err := c.fits(); err != nil {
 		return nil, err

@@ -1,9 +1,6 @@
 package measure
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 const (
 	// quietSlack is the factor by which the reference may exceed its best time around
@@ -22,14 +19,15 @@ const (
 // A reference is a fixed workload that measures the machine's current speed. It
 // must never change, because timings in different files are normalized by it.
 type reference struct {
+	watch stopwatch
 	seeds [referenceSeeds]uint64
 	sum   uint64
 	fast  []float64 // the bestRank fastest runs, fastest first
 	all   []float64
 }
 
-func newReference() *reference {
-	r := &reference{}
+func newReference(watch stopwatch) *reference {
+	r := &reference{watch: watch}
 	for i := range r.seeds {
 		r.seeds[i] = mix64(uint64(i))
 	}
@@ -49,7 +47,7 @@ func mix64(x uint64) uint64 {
 // data-dependent branches: the branch predictor would learn them, and the speedup
 // would be mistaken for a quieter machine.
 func (r *reference) run() float64 {
-	start := time.Now()
+	start := r.watch()
 	sum := uint64(0)
 	for i := range uint64(referenceRounds) {
 		h := i * 0x9e3779b97f4a7c15
@@ -58,7 +56,7 @@ func (r *reference) run() float64 {
 		}
 	}
 	r.sum += sum
-	ns := float64(time.Since(start)) / (referenceRounds * referenceSeeds)
+	ns := float64(r.watch()-start) / (referenceRounds * referenceSeeds)
 	r.note(ns)
 	return ns
 }

@@ -70,7 +70,8 @@ func (t *timer) size(in *instance) error {
 
 // opsFor returns the batch size for operations that take ns nanoseconds each.
 func (t *timer) opsFor(r *row, ns float64) int {
-	return min(max(int(float64(batchTime)/ns), 1), r.limit)
+	// The quotient is infinite if the clock did not advance, so limit it as a float.
+	return max(int(min(float64(batchTime)/ns, float64(r.limit))), 1)
 }
 
 // fit chooses the batches and visits per pass, for batches of ops operations that

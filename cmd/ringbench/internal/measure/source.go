@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"math"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
@@ -67,6 +68,15 @@ type row struct {
 	samples []batch
 	bytes   int  // size of the working set
 	open    bool // needs another pass
+}
+
+// shortest returns the duration of the row's shortest batch. The row must have one.
+func (r *row) shortest() time.Duration {
+	ns := r.samples[0].ns
+	for _, b := range r.samples {
+		ns = min(ns, b.ns)
+	}
+	return time.Duration(math.Round(ns * float64(r.ops)))
 }
 
 // A batch is one timing of an instance.

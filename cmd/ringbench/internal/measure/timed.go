@@ -63,15 +63,15 @@ func (s *subject) instance(t *timer, r *row, p algo.Placement, keys []string) *i
 	case "lookup":
 		s.lookups(t, in, keys, p.Lookup)
 	case "build":
-		in.run = s.builds
+		in.run = s.builds(t.watch)
 	case "add":
-		in.run = changes(p, func(c algo.Placement) error {
+		in.run = changes(t.watch, p, func(c algo.Placement) error {
 			return c.Add(hashring.Node{ID: "joining-1", Weight: 1})
 		})
 	case "remove":
 		nodes := p.Nodes()
 		id := nodes[len(nodes)-1].ID // every algorithm can remove the last node
-		in.run = changes(p, func(c algo.Placement) error { return c.Remove(id) })
+		in.run = changes(t.watch, p, func(c algo.Placement) error { return c.Remove(id) })
 	default: // topN
 		replicator := p.(algo.Replicator) // rows adds topN only for a Replicator
 		s.lookups(t, in, keys, func(keys []string) int { return replicator.Top(keys, s.config.Replicas) })
@@ -102,26 +102,28 @@ func (s *subject) lookups(t *timer, in *instance, keys []string, lookup func(key
 	in.run = func(n int) (time.Duration, error) {
 		part := next(n)
 		extra := next(int(float64(n) * (s.config.Slowdown - 1)))
-		start := time.Now()
+		start := t.watch()
 		t.sum += lookup(part)
 		t.sum += lookup(extra)
-		return time.Since(start), nil
+		return t.watch() - start, nil
 	}
 }
 
 // builds builds the placement n times.
-func (s *subject) builds(n int) (time.Duration, error) {
-	start := time.Now()
-	for range n {
-		if _, err := s.algo.New(s.nodes, s.setting); err != nil {
-			return 0, err
+func (s *subject) builds(watch stopwatch) func(n int) (time.Duration, error) {
+	return func(n int) (time.Duration, error) {
+		start := watch()
+		for range n {
+			if _, err := s.algo.New(s.nodes, s.setting); err != nil {
+				return 0, err
+			}
 		}
+		return watch() - start, nil
 	}
-	return time.Since(start), nil
 }
 
 // changes makes one change to each of n copies of p. Copying is not timed.
-func changes(p algo.Placement, do func(algo.Placement) error) func(n int) (time.Duration, error) {
+func changes(watch stopwatch, p algo.Placement, do func(algo.Placement) error) func(n int) (time.Duration, error) {
 	return func(n int) (time.Duration, error) {
 		copies := make([]algo.Placement, n)
 		for i := range copies {
@@ -130,12 +132,12 @@ func changes(p algo.Placement, do func(algo.Placement) error) func(n int) (time.
 				return 0, err
 			}
 		}
-		start := time.Now()
+		start := watch()
 		for _, c := range copies {
 			if err := do(c); err != nil {
 				return 0, err
 			}
 		}
-		return time.Since(start), nil
+		return watch() - start, nil
 	}
 }

@@ -2,6 +2,7 @@ package measure
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"runtime"
@@ -22,6 +23,7 @@ const (
 // A timer measures the timed rows of a run.
 type timer struct {
 	pace      *pace
+	watch     stopwatch
 	rng       *rand.Rand
 	arena     *arena // nil if nothing is looked up
 	rows      []*row
@@ -40,18 +42,23 @@ func (c *Config) time(ctx context.Context, subjects []*subject, out *Measured) e
 	if c.Slowdown < 1 {
 		c.Slowdown = 1
 	}
-	t := newTimer(c.pace(), rows)
+	t := newTimer(c.pace(), rows, newStopwatch())
 	t.arena = newArena(c.Keys, t.rng)
 	return t.time(ctx, out)
 }
 
-func newTimer(p *pace, rows []*row) *timer {
+func newTimer(p *pace, rows []*row, watch stopwatch) *timer {
 	rng := rand.New(rand.NewPCG(p.seed, 0x74696d6572)) // "timer"
-	return &timer{pace: p, rng: rng, rows: rows, reference: newReference()}
+	return &timer{pace: p, watch: watch, rng: rng, rows: rows, reference: newReference(watch)}
 }
 
-// time measures the rows.
+// time measures the rows. It adds a row that is too quick for the clock to out.Skipped,
+// and returns an error if the clock is too coarse for any timing.
 func (t *timer) time(ctx context.Context, out *Measured) error {
+	tick, err := t.watch.resolution()
+	if err != nil {
+		return err
+	}
 	// Stay on one thread, because changing threads would also change processors.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -65,9 +72,14 @@ func (t *timer) time(ctx context.Context, out *Measured) error {
 	}
 	out.Reference = t.summary()
 	for _, r := range t.rows {
-		if len(r.samples) > 0 {
-			out.Rows = append(out.Rows, t.result(r))
+		if len(r.samples) == 0 {
+			continue
 		}
+		if !measured(r.shortest(), tick) {
+			out.Skipped = append(out.Skipped, fmt.Sprintf("skipped %s: %s is too quick for the system's clock", r.source.title(), r.metric))
+			continue
+		}
+		out.Rows = append(out.Rows, t.result(r))
 	}
 	return nil
 }
