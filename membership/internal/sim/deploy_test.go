@@ -43,7 +43,7 @@ func TestDeploymentScenarios(t *testing.T) {
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			for seed := range testenv.Size[uint64](5, 50, 500) {
-				if _, failure := sim.Play(s.plan(seed), nil); failure != nil {
+				if failure := playStrictly(s.plan(seed)); failure != nil {
 					t.Error(failure)
 				}
 			}
@@ -58,7 +58,7 @@ func TestReusedAddressInSparseMesh(t *testing.T) {
 	for seed := range testenv.Size[uint64](5, 50, 500) {
 		plan := s.plan(seed)
 		plan.Core.MeshLimit = 4
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Error(failure)
 		}
 	}
@@ -68,7 +68,7 @@ func TestReusedAddressInSparseMesh(t *testing.T) {
 // ring. It must be probed although it is no neighbor, or an isolated node keeps it alive (I17).
 func TestForeignMemberIsProbedInSparseMesh(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
-	if _, failure := sim.Play(sim.Draw(197800939825), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(197800939825)); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -76,7 +76,7 @@ func TestForeignMemberIsProbedInSparseMesh(t *testing.T) {
 // In this run all nodes move, and one of them is still dialing the former address of the only
 // seed when discovery returns the new one. It must join all the same (I18).
 func TestSeedIsFoundWhileItsFormerAddressIsDialed(t *testing.T) {
-	if _, failure := sim.Play(sim.Draw(45865775348), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(45865775348)); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -93,7 +93,7 @@ func TestDeploymentOutlivesItsTable(t *testing.T) {
 		for i := range 10 * limit / 4 { // each step replaces four nodes
 			p.Steps = append(p.Steps, sim.Step{Do: sim.Churn, Host: i % p.Slots, Other: i % p.Slots, N: i})
 		}
-		if _, failure := sim.Play(p, nil); failure != nil {
+		if failure := playStrictly(p); failure != nil {
 			t.Error(failure)
 		}
 	}
@@ -102,7 +102,7 @@ func TestDeploymentOutlivesItsTable(t *testing.T) {
 // A failed dial to a member's former address must not make a client forget that the member has
 // answered at a seed address, or it rejects a cluster that was replaced as a whole.
 func TestClientFollowsAReplacedCluster(t *testing.T) {
-	if _, failure := sim.Play(sim.Draw(7100001746), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(7100001746)); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -110,7 +110,7 @@ func TestClientFollowsAReplacedCluster(t *testing.T) {
 // In this run a removed node starts another cluster, and its former cluster finds it after a
 // collection. It must not rejoin that one automatically (I7).
 func TestRemovalSurvivesASeedSearchAcrossEras(t *testing.T) {
-	if _, failure := sim.Play(sim.Draw(7300003877), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(7300003877)); failure != nil {
 		t.Error(failure)
 	}
 }

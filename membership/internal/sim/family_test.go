@@ -27,6 +27,9 @@ func TestFamiliesKeepTheInvariants(t *testing.T) {
 			for _, f := range failures {
 				t.Errorf("%v\n\t%s", f, f.Replay())
 			}
+			if stats.Misjudged > 0 {
+				t.Errorf("in %d runs, a node left the larger side; these fixed seeds had none", stats.Misjudged)
+			}
 			if stats.Rules[sim.Rule{Decision: "NotMember", Name: "claim"}].Runs == 0 {
 				t.Error("no node was told that it is out")
 			}
@@ -39,7 +42,7 @@ func TestFamiliesKeepTheInvariants(t *testing.T) {
 func TestSideCountsItsNewMember(t *testing.T) {
 	plan := sim.Draw(990000209631)
 	plan.Client = false
-	if _, failure := sim.Play(plan, nil); failure != nil {
+	if failure := playStrictly(plan); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -53,7 +56,7 @@ func TestDeploymentRegressions(t *testing.T) {
 		"a mutual eviction arrives just after a new epoch":   12056119619,
 		"a pod accepts the eviction that it has contested":   543074717486,
 	} {
-		if _, failure := sim.Play(family(t, "deployment").Draw(seed), nil); failure != nil {
+		if failure := playStrictly(family(t, "deployment").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)
 		}
 	}
@@ -64,7 +67,7 @@ func TestDeploymentRegressions(t *testing.T) {
 func TestNewPodKeepsToOneSide(t *testing.T) {
 	plan := family(t, "deployment").Draw(93360251965)
 	for range testenv.Size(20, 200, 2000) {
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Error(failure)
 		}
 		plan.Seed++ // another timing
@@ -77,7 +80,7 @@ func TestDatabaseRegressions(t *testing.T) {
 		"a pod leaves the side that reloads":                1611,
 		"the other side has evicted and forgotten that pod": 167,
 	} {
-		if _, failure := sim.Play(family(t, "database").Draw(seed), nil); failure != nil {
+		if failure := playStrictly(family(t, "database").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)
 		}
 	}
@@ -108,7 +111,7 @@ func TestForkRegressions(t *testing.T) {
 		"a node merges its exit in a later epoch":               60415736122,
 		"it then changes sides, and reports both exits":         60415725019,
 	} {
-		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
+		if failure := playStrictly(family(t, "forks").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)
 		}
 	}
@@ -120,7 +123,7 @@ func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
 	plan := family(t, "forks").Draw(999697672059)
 	for _, rule := range []core.SplitBrain{core.AnyStays, core.QuorumStays} {
 		plan.Core.SplitBrain, plan.Core.Quorum = rule, 2
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Errorf("with rule %v: %v", rule, failure)
 		}
 	}
@@ -128,7 +131,7 @@ func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
 
 // A removed node restarts without a disk, and its seeds take it into a ring of another name (I15).
 func TestRemovedNodeReturnsFromTheRingOfItsSeeds(t *testing.T) {
-	if _, failure := sim.Play(sim.Draw(402376341303), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(402376341303)); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -136,7 +139,7 @@ func TestRemovedNodeReturnsFromTheRingOfItsSeeds(t *testing.T) {
 // A node restarts from a backup with a slow clock, so its epoch falls. No member has kept the record of its previous
 // run, but one remembers a broadcast of that run (I16).
 func TestBroadcastOfALowerEpochIsDelivered(t *testing.T) {
-	if _, failure := sim.Play(sim.Draw(767797569574), nil); failure != nil {
+	if failure := playStrictly(sim.Draw(767797569574)); failure != nil {
 		t.Error(failure)
 	}
 }
@@ -148,7 +151,7 @@ func TestReloadSplitsEntriesOfMixedHomes(t *testing.T) {
 	short.Steps = []sim.Step{short.Steps[8], short.Steps[9], short.Steps[10], short.Steps[22]}
 	for i, plan := range []sim.Plan{forks.Draw(2564), forks.Draw(612508214299), short} {
 		for range testenv.Size(4, 25, 25) {
-			if _, failure := sim.Play(plan, nil); failure != nil {
+			if failure := playStrictly(plan); failure != nil {
 				t.Errorf("plan %d: %v", i, failure)
 			}
 			plan.Seed++ // another timing
@@ -161,7 +164,7 @@ func TestSidesAreComparedBeforeAReload(t *testing.T) {
 	plan := family(t, "forks").Draw(612508214299)
 	for _, timing := range []uint64{612508214303, 612508214308, 612508214350, 612508214422} {
 		plan.Seed = timing
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Error(failure)
 		}
 	}

@@ -33,7 +33,7 @@ func TestRepairThatRequiresFurtherRepair(t *testing.T) {
 	plan.Hosts = append(plan.Hosts, sim.Host{Node: "ghost", Ghost: true})
 	for seed := range testenv.Size[uint64](20, 200, 200) {
 		plan.Seed = seed
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Error(failure)
 		}
 	}
@@ -44,7 +44,7 @@ func TestRepairThatRequiresFurtherRepair(t *testing.T) {
 func TestRegressionSeeds(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, seed := range []uint64{2323, 4285, 9893, 30909, 44692, 101371, 103476, 106810, 107280, 111767, 117146} {
-		if _, failure := sim.Play(sim.DrawFaults(seed), nil); failure != nil {
+		if failure := playStrictly(sim.DrawFaults(seed)); failure != nil {
 			t.Errorf("%v\n\t%s", failure, failure.Replay())
 		}
 	}
@@ -56,7 +56,7 @@ func TestRegressionSeeds(t *testing.T) {
 		619669014877, 191862038877, 781211648707, 781211667636, 602476490229, 602476540735, 2442, 138521549078,
 		138521554863, 138521560060, 138521560776, 990000079609, 990000291725,
 	} {
-		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
+		if failure := playStrictly(sim.Draw(seed)); failure != nil {
 			t.Errorf("%v\n\t%s", failure, failure.Replay())
 		}
 	}
@@ -80,7 +80,7 @@ func TestLateMergeIsNotIdleness(t *testing.T) {
 	}
 	for seed := range testenv.Size[uint64](25, 400, 400) {
 		plan.Seed = seed
-		if _, failure := sim.Play(plan, nil); failure != nil {
+		if failure := playStrictly(plan); failure != nil {
 			t.Error(failure)
 		}
 	}

@@ -36,7 +36,7 @@ const (
 	Recovers                // I22: a cluster returns to idle after an overload; see [Stress]
 	ClientFollows           // I23: a client converges to the tables of a member, and never enters them
 	Collects                // I24: a table holds no tombstone of a node that left or was evicted beyond its retention
-	Survives                // I25: unrelated rings both survive a merge; of two sides that evicted each other, the larger does
+	Survives                // I25: unrelated rings both survive a merge; in a fork, no node leaves a side that it knows to be the larger
 	NoStray                 // I26: evicted nodes that have formed a ring of their own return, or stop serving
 	MeetSucceeds            // I27: a meeting of two healthy members of one ring succeeds
 	OneProcess              // I28: of two processes with one ID, the one that the ring admitted last keeps it; after one admission, the earlier
@@ -72,7 +72,7 @@ var invariantNames = [invariants][2]string{
 	NoStray:       {"I26", "evicted nodes do not stay a cluster of their own"},
 	MeetSucceeds:  {"I27", "two healthy members of one ring can meet"},
 	OneProcess:    {"I28", "an ID belongs to the first process of its last admission"},
-	Survives:      {"I25", "a merge keeps both unrelated rings, and the larger side of a fork"},
+	Survives:      {"I25", "a merge keeps both unrelated rings, and no node knowingly leaves the larger side of a fork"},
 }
 
 // String returns the invariant's number and what it says.
@@ -80,6 +80,16 @@ func (i Invariant) String() string { return invariantNames[i][0] + ": " + invari
 
 // ID returns the invariant's number, such as I4.
 func (i Invariant) ID() string { return invariantNames[i][0] }
+
+// concernsConvergence reports whether a cluster that violates the invariant has failed to reach one
+// ring of the right members, and to come to rest in it.
+func (i Invariant) concernsConvergence() bool {
+	switch i {
+	case AgreeSoon, Heals, Bounded, Discovers, Evicts, NoStray:
+		return true
+	}
+	return false
+}
 
 // A Failure describes the violation of an invariant in a run.
 type Failure struct {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
-	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
@@ -92,30 +91,4 @@ func (r *Run) checkExpulsion(h *world.Host, v *view, e effect.Event) {
 	if _, op := sender.Winner(v.policy); op.Reason == placement.Evicted && op.By != c.Node && !sender.Present(placement.AddWins) {
 		r.fail(Survives, "%s was put out of the ring by %s, which it had evicted", h.Node, c.Node)
 	}
-}
-
-// checkSides checks that only the smaller side of a fork gives up its ring (I25).
-func (r *Run) checkSides(h *world.Host, v *view, m *message.Fork) {
-	own, _ := v.entries.Get(h.Node)
-	yields := own.Present(v.policy) && (v.node.Alone() || v.node.Writing() && !v.writing)
-	if !yields {
-		return
-	}
-	sender := r.standingOf(r.cause.Node)
-	side := make(map[string]bool)
-	for _, o := range r.members() {
-		rec, known := v.recs.Get(o.Node)
-		alive := known && rec.Status < liveness.Down
-		if e, _ := v.entries.Get(o.Node); !alive || !e.Present(v.policy) || o.Node == sender.node {
-			continue
-		}
-		if r.sidesWith(o, h, sender) {
-			side[o.Node] = true
-			r.world.Logf("          h%d %s, in epoch %s, is on the side of %s", o.Index, o.Node, sayEpoch(r.views[o.Index].epoch), h.Node)
-		}
-	}
-	if side[h.Node] = true; len(side) > int(m.Side.Live) {
-		r.fail(Survives, "%s left a side of %d members for one of %d", h.Node, len(side), m.Side.Live)
-	}
-	r.Stats.SideChanges++
 }

@@ -31,7 +31,7 @@ type Plan struct {
 
 	Client bool // a client follows the ring
 
-	waived *Failure // a violation that does not end the run; see [known]
+	onlyConvergence bool // other violations do not end the run; see [Converges]
 }
 
 // A Host is the initial configuration of a machine.

@@ -97,6 +97,14 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	return r, r.failure
 }
 
+// Converges reports whether the cluster of a plan converges, whichever other invariants it violates
+// on the way. [Play] cannot tell, because it stops at the first violation.
+func Converges(p Plan) bool {
+	p.onlyConvergence = true
+	_, failure := Play(p, nil)
+	return failure == nil
+}
+
 // schedule executes the timed steps of the plan.
 func (r *Run) schedule() {
 	for i, s := range r.plan.Steps {
@@ -110,13 +118,11 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
-	f := Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
-	w := r.plan.waived
-	waived := w != nil && w.Broke == f.Broke && w.At == f.At // one step can lose several operations
-	if r.failure == nil && !waived {
-		r.failure = &f
-		r.world.Logf("%v", r.failure)
+	if r.failure != nil || r.plan.onlyConvergence && !broke.concernsConvergence() {
+		return
 	}
+	r.failure = &Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
+	r.world.Logf("%v", r.failure)
 }
 
 // A host may send messagesMax messages in a run, plus messagesRate for each second. Most send

@@ -23,7 +23,7 @@ type Seeds struct {
 // exact as a JSON number.
 func NewRange() uint64 { return 1e9 + rand.Uint64N(1e12) }
 
-// Run executes the plans of all seeds. The failures are sorted by seed. Known failures are only counted.
+// Run executes the plans of all seeds. The failures are sorted by seed.
 func (s *Seeds) Run() (stats Stats, failures []*Failure) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a run has a small live heap, and produces much garbage
 	stats.FirstSeed = s.From
@@ -41,9 +41,8 @@ func (s *Seeds) Run() (stats Stats, failures []*Failure) {
 		all.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
 				r, failure := Play(s.Family.Draw(seed), nil)
-				if failure != nil && known(s.Family.Draw(seed), failure) {
-					r.Stats.Violations, r.Stats.Known = 1, 1
-					failure = nil
+				if failure != nil && !Converges(s.Family.Draw(seed)) {
+					r.Stats.Unconverged = 1
 				}
 				mu.Lock()
 				stats.Add(&r.Stats)

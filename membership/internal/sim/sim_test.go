@@ -12,6 +12,16 @@ import (
 
 var from = flag.Uint64("seed", 0, "first seed of the clusters to run; with -long, 0 draws a new range")
 
+// playStrictly executes a plan, and returns its first violation. Unlike [sim.Play], it treats a misjudged
+// side as one, because several regression tests guard the way in which a node counts its side.
+func playStrictly(p sim.Plan) *sim.Failure {
+	r, failure := sim.Play(p, nil)
+	if failure == nil && r.Stats.Misjudged > 0 {
+		return &sim.Failure{Family: p.Family, Seed: p.Seed, Broke: sim.Survives, Text: "a node misjudged the size of its side"}
+	}
+	return failure
+}
+
 // Each seed generates a cluster, operator commands and faults. Type Invariant lists the
 // checked properties. The full size simulates 100,000 node-hours.
 func TestInvariantsHold(t *testing.T) {
@@ -29,6 +39,9 @@ func TestInvariantsHold(t *testing.T) {
 		t.Errorf("%v\n\t%s", f, f.Replay())
 	}
 	t.Logf("%d clusters:\n%s", stats.Runs, stats.Table())
+	if seeds.From == 0 && stats.Misjudged > 0 {
+		t.Errorf("in %d runs, a node left the larger side; these fixed seeds had none", stats.Misjudged)
+	}
 	if len(failures) == 0 {
 		checkVariety(t, &stats)
 	}

@@ -12,23 +12,24 @@ import (
 
 // Stats summarizes one or more runs.
 type Stats struct {
-	FirstSeed  uint64 // of a range of runs
-	Runs       int
-	Violations int           // runs that violated an invariant
-	Known      int           // those of them that are known failures
-	Time       time.Duration // virtual time that processes ran, added up
-	Steps      [verbs]int    // the steps that were executed, by verb
-	Restarts   int           // processes that were not the first on their host
-	World      world.Counts
-	Answers    int // commands that ended
-	Refusals   int // those of them that failed
-	Clashes    int // duplicates detected
-	Calls      int // broadcasts that had to reach all members, and did
-	Searches   int // meetings started by seed searches
+	FirstSeed   uint64 // of a range of runs
+	Runs        int
+	Violations  int           // runs that violated an invariant
+	Unconverged int           // those of them whose cluster did not converge; see [Converges]
+	Time        time.Duration // virtual time that processes ran, added up
+	Steps       [verbs]int    // the steps that were executed, by verb
+	Restarts    int           // processes that were not the first on their host
+	World       world.Counts
+	Answers     int // commands that ended
+	Refusals    int // those of them that failed
+	Clashes     int // duplicates detected
+	Calls       int // broadcasts that had to reach all members, and did
+	Searches    int // meetings started by seed searches
 
 	Collections int // epochs that began
 	Reloads     int // tables that were discarded for being of an earlier epoch
 	SideChanges int // nodes that gave up their side of a fork
+	Misjudged   int // runs in which a node left the larger side because it could not count it; this is no violation
 
 	Rules map[Rule]Firings // the rules that have applied
 }
@@ -37,7 +38,7 @@ type Stats struct {
 func (s *Stats) Add(o *Stats) {
 	s.Runs += o.Runs
 	s.Violations += o.Violations
-	s.Known += o.Known
+	s.Unconverged += o.Unconverged
 	s.Time += o.Time
 	for i := range s.Steps {
 		s.Steps[i] += o.Steps[i]
@@ -52,6 +53,7 @@ func (s *Stats) Add(o *Stats) {
 	s.Collections += o.Collections
 	s.Reloads += o.Reloads
 	s.SideChanges += o.SideChanges
+	s.Misjudged += o.Misjudged
 	if s.Rules == nil {
 		s.Rules = make(map[Rule]Firings)
 	}
@@ -87,7 +89,8 @@ func (s *Stats) All() iter.Seq2[string, uint64] {
 		}{
 			{"seeds", s.Runs}, {"node hours", int(s.Time.Hours())}, {"violations", s.Violations}, {"operations", operations}, {"faults", faults},
 			{"restarts", s.Restarts}, {"clashes noticed", s.Clashes}, {"broadcasts heard by all", s.Calls}, {"searches", s.Searches}, {"commands ended", s.Answers}, {"commands refused", s.Refusals},
-			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads}, {"side changes", s.SideChanges}, {"known failures", s.Known},
+			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads}, {"side changes", s.SideChanges},
+			{"misjudged sides", s.Misjudged}, {"not converged", s.Unconverged},
 		}
 		if !yield("first seed", s.FirstSeed) {
 			return

@@ -38,6 +38,8 @@ type view struct {
 	owed    []*written // the operations that it had before it reloaded the ring
 	links   map[string]bool
 	heard   map[uint64]bool // broadcasts, by their numbers
+
+	opponents map[string]uint64 // by ID: the epoch of a peer's record at its last exchange of a Fork with the node
 }
 
 // changed yields the items that differ between two states of a table, in a deterministic
@@ -113,8 +115,9 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 		}
 	}
 	if m, ok := c.Msg.(*message.Fork); ok {
-		r.checkSides(h, v, m)
+		r.checkYield(h, v, m)
 	}
+	v.noteOpponents(c, out)
 	r.watchResets(h, v, out.Events)
 	r.watchEpoch(h, v)
 	if out.Save != nil {
@@ -170,6 +173,7 @@ func (r *Run) watchResets(h *world.Host, v *view, events []effect.Event) {
 			r.checkExpulsion(h, v, e)
 			r.ledger.noteExit(e.Entry, v.policy)
 			v.owed = nil
+			clear(v.opponents)
 		case effect.Reloaded:
 			r.watchReload(h, v)
 		default:
@@ -182,7 +186,15 @@ func (r *Run) watchResets(h *world.Host, v *view, events []effect.Event) {
 // booted initializes the view of a new process. Restored state produces no events.
 func (r *Run) booted(h *world.Host, v *view) {
 	n := h.Process().(*core.Node)
-	*v = view{node: n, ring: ringOf(n), status: make(map[string]liveness.Status), waiting: make(map[message.Ticket]Step), links: make(map[string]bool), heard: make(map[uint64]bool)}
+	*v = view{
+		node:      n,
+		ring:      ringOf(n),
+		status:    make(map[string]liveness.Status),
+		waiting:   make(map[message.Ticket]Step),
+		links:     make(map[string]bool),
+		heard:     make(map[uint64]bool),
+		opponents: make(map[string]uint64),
+	}
 	for rec := range n.Records().All() {
 		v.status[rec.Node] = rec.Status
 	}

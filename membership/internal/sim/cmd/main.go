@@ -175,6 +175,9 @@ func one(plan sim.Plan, steps, reach string, log, shrink bool, stdout, stderr io
 	r, failure := sim.Play(plan, to)
 	fmt.Fprint(stdout, plan)
 	fmt.Fprintf(stdout, "run %016x\n", r.Hash())
+	if r.Stats.Misjudged > 0 {
+		fmt.Fprintln(stdout, "a node left the larger side of a fork, but could not have known that; this is no violation")
+	}
 	if failure != nil {
 		fmt.Fprintln(stdout, failure)
 		return 1
