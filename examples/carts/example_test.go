@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/observe"
 )
 
-// This example, shown in docs/how-to/run-a-service.md, is the body of main. TestExampleIsMain checks
+// This example, shown in docs/how-to/run-a-cluster-with-seeds.md, is the body of main. TestExampleIsMain checks
 // that the two are the same, and the other tests run it.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

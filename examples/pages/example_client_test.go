@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// This example, shown in docs/how-to/run-a-service.md, follows a ring without joining it.
+// This example, shown in docs/how-to/run-a-cluster-with-seeds.md, follows a ring without joining it.
 func Example_client() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// This example, shown in docs/how-to/run-a-service.md, forms a cluster of two nodes.
+// This example, shown in docs/how-to/run-a-cluster-with-seeds.md, forms a cluster of two nodes.
 func Example_cluster() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -22,7 +22,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// This example, shown in docs/how-to/run-a-service.md, adds traces, metrics and the live page.
+// This example, shown in docs/how-to/run-a-cluster-with-seeds.md, adds traces, metrics and the live page.
 func Example_embed() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -96,7 +96,7 @@ func Example_interceptor() {
 }
 
 // This example finds a seed in a registry and follows the ring. It is shown in
-// docs/how-to/configure-a-node.md and docs/how-to/run-a-service.md.
+// docs/how-to/configure-a-node.md and docs/how-to/run-a-cluster-with-seeds.md.
 func Example_ringChanges() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

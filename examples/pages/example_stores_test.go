@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/membership/service"
 	_ "modernc.org/sqlite"
 )
 
@@ -31,13 +32,13 @@ func Example_sqlite() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{}) // creates its tables
+	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+		return sqlitestore.New(ctx, db, sqlitestore.Config{}) // creates its tables
+	})
 
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(store.Backlog(ctx, "cart"))
-	// Output: {0 0 0s 0s} <nil>
+	opened, err := store.Open(ctx)
+	fmt.Printf("%T %v\n", opened, err)
+	// Output: *sqlitestore.Store <nil>
 }
 
 // This example, shown in docs/how-to/use-postgresql.md, needs a database, so it is only compiled.
@@ -49,12 +50,11 @@ func Example_postgres() {
 		log.Fatal(err)
 	}
 	db.SetMaxIdleConns(16)
-	store, err := pgstore.NewTx(ctx, db, pgstore.Config{}) // creates its tables
+	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+		return pgstore.NewTx(ctx, db, pgstore.Config{}) // creates its tables
+	})
 
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(store.Backlog(ctx, "cart"))
+	fmt.Println(store.Open(ctx))
 }
 
 // This example, shown in docs/how-to/use-mysql.md, needs a database, so it is only compiled.
@@ -66,12 +66,11 @@ func Example_mysql() {
 		log.Fatal(err)
 	}
 	db.SetMaxIdleConns(16)
-	store, err := mysqlstore.New(ctx, db, mysqlstore.Config{}) // creates its tables
+	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+		return mysqlstore.New(ctx, db, mysqlstore.Config{}) // creates its tables
+	})
 
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(store.Backlog(ctx, "cart"))
+	fmt.Println(store.Open(ctx))
 }
 
 var (

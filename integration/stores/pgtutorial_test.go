@@ -21,6 +21,18 @@ func TestPostgresTutorial(t *testing.T) {
 	}
 }
 
+// This test supplies the server for the code of docs/how-to/test-with-a-database.md.
+func TestPostgresGuides(t *testing.T) {
+	const test = "TestNewAccountGetsAMail"
+	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", test, ".")
+	cmd.Dir = "../../examples/pages"
+	cmd.Env = append(cmd.Environ(), "TEST_DATABASE_URL="+newServer(t).url())
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+test) {
+		t.Fatalf("the guide's test did not pass: %v\n%s", err, out)
+	}
+}
+
 func TestPostgresSubscriptionsExample(t *testing.T) {
 	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", "TestRun", ".", "-database", newServer(t).url())
 	cmd.Dir = "../../examples/subscriptions"

@@ -1,0 +1,83 @@
+package pages_test
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
+	"github.com/clusterluck/clusterluck/membership/service"
+	_ "github.com/jackc/pgx/v5/stdlib"
+)
+
+// The code of this file is shown in docs/how-to/test-with-a-database.md. TestPostgresGuides in
+// integration/stores supplies the server.
+
+func newTestStore(t *testing.T) *service.Store {
+	url := os.Getenv("TEST_DATABASE_URL")
+	if url == "" {
+		t.Skip("TEST_DATABASE_URL is not set")
+	}
+	db, err := sql.Open("pgx", url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+
+	schema := "test_" + strings.ToLower(rand.Text())
+	if _, err := db.Exec("CREATE SCHEMA " + schema); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := db.Exec("DROP SCHEMA " + schema + " CASCADE"); err != nil {
+			t.Error(err)
+		}
+	})
+	return service.NewStore(func(ctx context.Context) (entity.Store, error) {
+		return pgstore.NewTx(ctx, db, pgstore.Config{Table: schema + ".entities", MaxConns: 4})
+	})
+}
+
+func startReplica(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Start waits for the database
+	defer cancel()
+	app, err := service.Start(ctx, store, service.Config{Kinds: kinds, Node: membership.Config{Addr: "127.0.0.1:0"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := app.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return app
+}
+
+func TestNewAccountGetsAMail(t *testing.T) {
+	t.Parallel()
+	sent := make(chan string, 10)
+	mail := mailer(func(_ context.Context, _, text string) error {
+		sent <- text
+		return nil
+	})
+	store := newTestStore(t)
+	app := startReplica(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
+
+	if _, err := openAccount.Call(t.Context(), app.Node(), "ada", "pro"); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case text := <-sent:
+		if text != "welcome, ada" {
+			t.Errorf("sent %q, want a welcome", text)
+		}
+	case <-time.After(time.Minute):
+		t.Error("no mail was sent")
+	}
+}
