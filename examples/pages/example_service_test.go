@@ -92,6 +92,7 @@ func runWorker(ctx context.Context, store *service.Store, mail entity.Kind[int],
 func TestWebProcessSendsJobsToWorker(t *testing.T) {
 	for _, connected := range []bool{true, false} {
 		t.Run(fmt.Sprint("connected=", connected), func(t *testing.T) {
+			t.Setenv("CLUSTERLUCK_PORT", "0")
 			if !connected {
 				t.Setenv("CLUSTERLUCK_ADVERTISE", deadEnd(t))
 			}
