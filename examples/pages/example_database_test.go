@@ -1,3 +1,5 @@
+//go:build postgres
+
 package pages_test
 
 import (
@@ -9,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/clusterluck/clusterluck/membership/service"
@@ -22,7 +23,7 @@ import (
 func newTestStore(t *testing.T) *service.Store {
 	url := os.Getenv("TEST_DATABASE_URL")
 	if url == "" {
-		t.Skip("TEST_DATABASE_URL is not set")
+		t.Fatal("TEST_DATABASE_URL is not set")
 	}
 	db, err := sql.Open("pgx", url)
 	if err != nil {
@@ -42,21 +43,6 @@ func newTestStore(t *testing.T) *service.Store {
 	return service.NewStore(func(ctx context.Context) (entity.Store, error) {
 		return pgstore.NewTx(ctx, db, pgstore.Config{Table: schema + ".entities", MaxConns: 4})
 	})
-}
-
-func startReplica(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Start waits for the database
-	defer cancel()
-	app, err := service.Start(ctx, store, service.Config{Kinds: kinds, Node: membership.Config{Addr: "127.0.0.1:0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := app.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return app
 }
 
 func TestNewAccountGetsAMail(t *testing.T) {

@@ -121,6 +121,22 @@ func TestWebProcessSendsJobsToWorker(t *testing.T) {
 	}
 }
 
+// startReplica is shown in docs/how-to/test-with-a-database.md.
+func startReplica(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Start waits for the database
+	defer cancel()
+	app, err := service.Start(ctx, store, service.Config{Kinds: kinds, Node: membership.Config{Addr: "127.0.0.1:0"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := app.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return app
+}
+
 // fileStore returns one process's store in an SQLite file.
 func fileStore(t *testing.T, file string) *service.Store {
 	db, err := sql.Open("sqlite", file)

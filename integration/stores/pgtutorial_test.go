@@ -24,7 +24,7 @@ func TestPostgresTutorial(t *testing.T) {
 // This test supplies the server for the code of docs/how-to/test-with-a-database.md.
 func TestPostgresGuides(t *testing.T) {
 	const test = "TestNewAccountGetsAMail"
-	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", test, ".")
+	cmd := exec.Command("go", "test", "-tags", "postgres", "-count=1", "-v", "-run", test, ".")
 	cmd.Dir = "../../examples/pages"
 	cmd.Env = append(cmd.Environ(), "TEST_DATABASE_URL="+newServer(t).url())
 	out, err := cmd.CombinedOutput()
