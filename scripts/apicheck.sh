@@ -2,6 +2,9 @@
 # Compares the working tree with every release. Exits 1 if the exported Go API
 # has an incompatible change, or if a subcommand or a flag is no longer listed
 # in the help of clusterluck or ringbench.
+#
+# The API includes the root module's internal packages that a release's commands
+# import: "go get -tool" builds a command with its user's version of the root.
 set -euo pipefail
 shopt -s inherit_errexit 2>/dev/null || true # bash 4.4 and later
 cd "$(dirname "$0")/.."
@@ -14,6 +17,35 @@ libraries() {
 	[ ! -d "$1/observe" ] || patterns+=(./observe/...)
 	go -C "$1" list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' "${patterns[@]}" |
 		grep -Ev '/internal(/|$)' | cut -d/ -f4 | sort -u
+}
+
+# internals TREE prints the root module's internal packages that the commands import.
+internals() {
+	go -C "$1" list -f '{{join .Imports "\n"}}' ./cmd/clusterluck/... ./cmd/ringbench/... |
+		sed -n "s|^$module/internal/|internal/|p" | sort -u
+}
+
+# compare TREE DIR FLAG prints the incompatible changes in DIR since TREE. FLAG tells apidiff
+# what to compare: -m for all public packages below DIR, or -allow-internal for DIR itself.
+compare() {
+	local tree=$1 dir=$2 flag=$3 new=$tmp/new.${2//\//.}.api
+	if [ ! -d "$dir" ]; then
+		echo "$dir: removed"
+		return
+	fi
+	(cd "$tree" && "$tmp/apidiff" "$flag" -w "$tmp/old.api" "$module/$dir")
+	[ -f "$new" ] || "$tmp/apidiff" "$flag" -w "$new" "$module/$dir"
+	"$tmp/apidiff" "$flag" -incompatible "$tmp/old.api" "$new" >"$tmp/diff" 2>"$tmp/log" ||
+		die "apidiff: $(cat "$tmp/log")"
+	sed -n "s|^- |$dir: |p" "$tmp/diff"
+}
+
+# literals TREE prints the changes since TREE that break struct literals without field
+# names, except those in scripts/added-fields.
+literals() {
+	awk '!/^#/ { for (i = 2; i <= NF; i++) print $1 "." $i ": added" }' scripts/added-fields | sort >"$tmp/accepted"
+	"$tmp/unkeyed" "$1" . | sort | comm -23 - "$tmp/accepted" |
+		sed 's|$|, which breaks literals without field names; see scripts/added-fields|'
 }
 
 # usage PROGRAM [SUBCOMMAND...] prints a line for the command and for each of its
@@ -45,18 +77,17 @@ commands() {
 }
 
 GOWORK=off go -C tools build -o "$tmp/apidiff" golang.org/x/exp/cmd/apidiff
+go build -o "$tmp/unkeyed" ./internal/tidy/unkeyed
 commands . "$tmp/new.usage"
 status=0
 for release in $releases; do
 	dirs=$(libraries "$tmp/$release")
-	: >"$tmp/breaks"
-	for dir in $dirs; do
-		(cd "$tmp/$release" && "$tmp/apidiff" -m -w "$tmp/old.api" "$module/$dir")
-		[ -f "$tmp/new.$dir.api" ] || "$tmp/apidiff" -m -w "$tmp/new.$dir.api" "$module/$dir"
-		"$tmp/apidiff" -m -incompatible "$tmp/old.api" "$tmp/new.$dir.api" >"$tmp/diff" 2>"$tmp/log" ||
-			die "apidiff: $(cat "$tmp/log")"
-		sed -n "s/^- /$dir: /p" "$tmp/diff" >>"$tmp/breaks"
-	done
+	shared=$(internals "$tmp/$release")
+	{
+		for dir in $dirs; do compare "$tmp/$release" "$dir" -m; done
+		for dir in $shared; do compare "$tmp/$release" "$dir" -allow-internal; done
+		literals "$tmp/$release"
+	} >"$tmp/breaks"
 	commands "$tmp/$release" "$tmp/old.usage"
 	comm -23 "$tmp/old.usage" "$tmp/new.usage" | sed 's/$/: removed/' >>"$tmp/breaks"
 	if [ -s "$tmp/breaks" ]; then
@@ -64,7 +95,7 @@ for release in $releases; do
 		cat "$tmp/breaks" >&2
 		status=1
 	else
-		echo "compatible with ${release:0:7}: ${dirs//$'\n'/, } and $(grep -c . "$tmp/old.usage") subcommands and flags"
+		echo "compatible with ${release:0:7}: ${dirs//$'\n'/, }, $(grep -c . <<<"$shared" || true) internal packages, and $(grep -c . "$tmp/old.usage") subcommands and flags"
 	fi
 done
 exit $status

@@ -11,9 +11,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
-	"syscall"
+
+	"github.com/clusterluck/clusterluck/internal/fsync"
 )
 
 // Write replaces path with the output of write. It writes a temporary file in the
@@ -72,25 +72,7 @@ func replace(path string, exact fs.FileMode, write func(io.Writer) error) (err e
 		return err
 	}
 	renamed = true
-	return syncDir(dir)
-}
-
-// syncDir makes earlier renames in dir durable. It does nothing where a directory cannot
-// be synced: on Windows, and on file systems that reject the call, as some network and
-// FUSE file systems do.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
+	return fsync.Dir(dir)
 }
 
 // writeDevice writes to a file that cannot be replaced, such as /dev/stdout.
