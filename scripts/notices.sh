@@ -13,6 +13,14 @@ paths=$(CGO_ENABLED=0 go list -deps -f "{{if .Standard}}$(go env GOVERSION)|$(go
 {{- else if not .Module.Main}}$module|{{.Dir}}{{range \$file := .EmbedFiles}}
 {{with \$}}$module|{{.Dir}}/{{\$file}}{{end}}{{end}}{{end}}" "$@")
 
+# The MPL requires a binary's recipients to be told where the source is.
+case $paths in *github.com/go-sql-driver/mysql@*)
+	echo 'This software links github.com/go-sql-driver/mysql, unmodified, under the Mozilla Public License 2.0.'
+	echo 'Its source is at https://github.com/go-sql-driver/mysql, under the version given below.'
+	echo
+	;;
+esac
+
 # notices prints the notices in $dir, and succeeds if one of them is a license.
 notices() {
 	status=1

@@ -1,0 +1,48 @@
+package pages_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// This example, shown in README.md, forms a cluster and calls a server on a key's owner.
+func Example_callKey() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	cookie := transport.NewCookie() // the secret that all nodes share
+	start := func(id string, seeds ...string) *membership.Cluster {
+		node, err := membership.Start(ctx, membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds})
+		if err != nil {
+			log.Fatal(err)
+		}
+		_, err = genserver.Start(node.Kernel(), "greeter", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "hello", func(_ context.Context, _ genserver.From, name string) (string, error) {
+				return id + " greets " + name, nil
+			})
+			return nil
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		return node
+	}
+	ams := start("ams-1")
+	defer ams.Close()
+	fra := start("fra-1", ams.Addr())
+	defer fra.Close()
+	if err := fra.WaitConverged(ctx); err != nil {
+		log.Fatal(err)
+	}
+
+	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
+	reply, err := membership.CallKey[string](ctx, fra, call) // runs on the owner of user:42
+	fmt.Println(reply, err)                                  // ams-1 greets Ada <nil>
+	// Output: ams-1 greets Ada <nil>
+}
