@@ -81,7 +81,7 @@
 // Placement is deterministic and is part of the API. Rings with the same [Options] and
 // the same weighted nodes map every key to the same node, on every platform and in
 // every version of this package, regardless of the order in which the nodes were added.
-// The layout is specified in docs/internals/ring-format.md.
+// The layout is specified in [the ring format].
 //
 // A Ring is safe for concurrent use. Readers load an immutable [Snapshot] without
 // locking, and writers are serialized. Lookups do not allocate.
@@ -90,4 +90,6 @@
 // No input causes a panic, except for a nil argument.
 //
 // The package imports only the standard library, xxh3, go-jump and x/sys/cpu.
+//
+// [the ring format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/ring-format.md
 package hashring

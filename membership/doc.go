@@ -28,7 +28,7 @@
 // changes. A failure does not change the ring: a member that is down keeps its keys
 // until it is removed, either by [Cluster.Remove] or automatically by an [Eviction].
 //
-// See docs/concepts/membership.md for how the views of two members can differ, and for how long.
+// See [the page on membership] for how the views of two members can differ, and for how long.
 //
 // # Stopping a node
 //
@@ -59,4 +59,6 @@
 //
 // Package clustertest runs a whole cluster inside a test, and injects crashes,
 // partitions and message loss.
+//
+// [the page on membership]: https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/membership.md
 package membership

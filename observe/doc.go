@@ -11,7 +11,7 @@
 //	prometheus.MustRegister(observe.NewCollector(node), latency)
 //
 // [NewCollector] provides the metrics that "clusterluck serve" exports and that
-// deploy/alerts.yaml uses. Everything in this package is safe for concurrent use.
+// [the supplied alerts] use. Everything in this package is safe for concurrent use.
 //
 // # Cardinality
 //
@@ -30,4 +30,6 @@
 //
 // The key of an entity never becomes a label value or a span name. It does appear in the
 // span attribute clusterluck.server, and may appear in a failed span's status description.
+//
+// [the supplied alerts]: https://github.com/clusterluck/clusterluck/blob/main/deploy/alerts.yaml
 package observe

@@ -12,8 +12,7 @@
 //
 // Every connection is authenticated and encrypted with keys derived from the
 // cookie, a secret shared by the cluster. No message is read before the handshake
-// succeeds. See docs/concepts/security.md for the threat model and docs/internals/wire-format.md for
-// the protocol.
+// succeeds. See [the threat model], and [the wire format] for the protocol.
 //
 // # Guarantees
 //
@@ -34,4 +33,7 @@
 // A Kernel is safe for concurrent use. It uses package time for all timing and
 // Config.Network for all connections, so it can run in a testing/synctest bubble
 // on the in-memory network of package transporttest.
+//
+// [the threat model]: https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/security.md
+// [the wire format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
 package transport

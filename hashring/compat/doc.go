@@ -17,7 +17,9 @@
 // order of the nodes can matter, and adding a node can move keys between the other
 // nodes. [Table.Successors] gives each system's failover order, and
 // [Selector.SetHealthy] applies it to gomemcache. See
-// docs/how-to/switch-from-another-system.md.
+// [Switch from another system].
 //
 // The package imports the standard library, hashring and cespare/xxhash.
+//
+// [Switch from another system]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/switch-from-another-system.md
 package compat

@@ -120,6 +120,37 @@ func TestCheckReleasedReferences(t *testing.T) {
 	})
 }
 
+// checkPackageLinks finds comments of public packages that cite a page by its path.
+// A reader of pkg.go.dev cannot follow that.
+func checkPackageLinks(repo *tree) (findings []string) {
+	for _, s := range repo.sources {
+		public := moduleOf(s.name).released && !strings.Contains("/"+s.name, "/internal/")
+		if !public || s.test || s.file.Doc == nil {
+			continue
+		}
+		for word := range strings.FieldsSeq(s.file.Doc.Text()) {
+			if pageReference.MatchString(word) && !strings.HasPrefix(word, "https://") {
+				findings = append(findings, s.at(s.file.Doc.Pos(), "the package comment cites %s without a link", word))
+			}
+		}
+	}
+	return findings
+}
+
+func TestCheckPackageLinks(t *testing.T) {
+	check(checkPackageLinks).run(t, []planted{
+		{
+			name: "a link, a path, and a path in an internal package",
+			tree: map[string]string{
+				"a/doc.go":          "// See [a].\n//\n// [a]: https://example.com/docs/a.md\npackage a\n",
+				"b/doc.go":          "// See docs/a.md for more.\npackage b\n",
+				"internal/c/doc.go": "// See docs/a.md for more.\npackage c\n",
+			},
+			wants: []string{"b/doc.go:1: the package comment cites docs/a.md without a link"},
+		},
+	})
+}
+
 var runbookURL = regexp.MustCompile(`(?m)^ +runbook_url: \S+/docs/\S+\.md\b`)
 
 // checkRunbooks finds alerts that link to no page. checkReferences follows the links.

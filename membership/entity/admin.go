@@ -226,8 +226,8 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 
 // UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used
 // the old one; see Stats.StoreFormat. A new store starts in the current format. Only that keeps the [Tx.ID] of a message
-// that is sent again after a restore. The switch is permanent: do not start a host of commit 1885cef or earlier
-// afterward.
+// that is sent again after a restore. The switch is permanent: do not start a host of a release without
+// UpgradeStore afterward.
 //
 // The error wraps [ErrOldHost] if such a host is a member, and [ErrIncomplete] if a member did not answer. UpgradeStore
 // changes nothing until all have answered, and can be repeated.

@@ -121,5 +121,7 @@
 //   - [Enqueuer], [BulkEnqueuer] and [TxEnqueuer] accept messages from outside a handler.
 //   - [BulkStore], with [Rows] and [StoredRecord], supports [CopyStore].
 //
-// Package storetest has the conformance suites, and docs/how-to/write-a-store.md the steps.
+// Package storetest has the conformance suites, and [Write a store] has the steps.
+//
+// [Write a store]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/write-a-store.md
 package entity

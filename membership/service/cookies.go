@@ -58,14 +58,14 @@ func readCookies(path string, log *slog.Logger) (cookie string, accept []string,
 		return "", nil, err
 	}
 	if raw, ok := undecodedCookie(data, cookies[0]); ok {
-		log.Warn("the cookie file has a byte order mark, which the initial version took as part of the cookie: such nodes can connect "+
+		log.Warn("the cookie file has a byte order mark, which some older releases took as part of the cookie: their nodes can connect "+
 			"to this one, but refuse its connections; when all nodes are upgraded, save the file as UTF-8 without the mark", "file", path)
 		cookies = append(cookies, raw)
 	}
 	return cookies[0], cookies[1:], nodeconf.CheckNodeCookies(cookies)
 }
 
-// undecodedCookie returns the first line of a cookie file as the initial version read it, with its
+// undecodedCookie returns the first line of a cookie file as the earliest release read it, with its
 // byte order mark. It reports whether that line is another form of cookie.
 func undecodedCookie(file []byte, cookie string) (raw string, ok bool) {
 	raw, _, _ = strings.Cut(string(file), "\n")

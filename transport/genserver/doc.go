@@ -57,7 +57,7 @@
 // goroutine that delivers it, and [HandleBorrowed] reuses the memory of large requests.
 //
 // The package imports only transport, transport/wire and the standard library. Its
-// message format is specified in docs/internals/wire-format.md.
+// messages are specified in [the wire format].
 //
 // Replies to queued remote calls share a write. A reply waits for at most 1 ms if the
 // handler of a later message is slow.
@@ -73,7 +73,7 @@
 // Struct fields follow the rules of encoding/json, including omitempty and omitzero. A
 // field's name and options come from its cbor tag or, if it has none, from its json tag.
 // A server ignores unknown fields, so fields can be added to a type compatibly. Entities
-// with methods are stricter; see docs/how-to/change-entity-types.md.
+// with methods are stricter; see [the guide to changing their types].
 // Unexported fields, shadowed fields and fields tagged `json:"-"` are not sent. The
 // sending kernel logs one warning per type that names them; tag a field `cbor:"-"` to
 // omit it silently.
@@ -144,4 +144,7 @@
 // single-node test. Set EncodeLocal to encode local messages as if they crossed the
 // network. Package transporttest connects several nodes in memory. Package clustertest,
 // in the membership module, runs whole clusters and injects faults.
+//
+// [the wire format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
+// [the guide to changing their types]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/change-entity-types.md
 package genserver

@@ -1,7 +1,6 @@
 // Package wire encodes and decodes the protocol between nodes: preambles, record
 // headers, frames, messages and CBOR bodies. It works on byte slices only, and
-// does no I/O, timing or cryptography. The format is specified in
-// docs/internals/wire-format.md.
+// does no I/O, timing or cryptography. See [the specification].
 //
 // A frame is a 4-byte length followed by one message, the CBOR array [kind, ...].
 // [Append] encodes any [Msg] as a frame, and functions such as [AppendCall]
@@ -22,4 +21,6 @@
 //
 // All functions are safe for concurrent use, but a Msg is not. The package
 // imports only the standard library and fxamacker/cbor.
+//
+// [the specification]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
 package wire

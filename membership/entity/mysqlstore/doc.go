@@ -22,5 +22,7 @@
 //   - Do not put a proxy in between that caches reads, sends them to replicas, or repeats writes.
 //
 // The file schema.sql in this directory defines the tables, and [Migrate] upgrades them. See
-// docs/how-to/use-mysql.md.
+// [the guide to MySQL].
+//
+// [the guide to MySQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-mysql.md
 package mysqlstore

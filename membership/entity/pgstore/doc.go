@@ -36,6 +36,9 @@
 // updates and fencing tokens are not affected.
 //
 // The file schema.sql in this directory defines the tables, and [Migrate] upgrades them. See
-// docs/how-to/use-postgresql.md for privileges, pool sizes and PgBouncer, and
-// docs/reference/stores.md for the tables and their maintenance.
+// [the guide to PostgreSQL] for privileges, pool sizes and PgBouncer, and
+// [the reference of the stores] for the tables and their maintenance.
+//
+// [the guide to PostgreSQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-postgresql.md
+// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/reference/stores.md
 package pgstore

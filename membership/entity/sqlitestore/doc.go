@@ -21,5 +21,7 @@
 // a file that has several writers. New logs a warning on those.
 //
 // The writes that arrive during a transaction share the next one, and its fsync. See
-// docs/reference/stores.md for the tables and their maintenance.
+// [the reference of the stores] for the tables and their maintenance.
+//
+// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/reference/stores.md
 package sqlitestore

@@ -14,9 +14,9 @@ func newEntityUpgradeStoreCommand(e *app.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "upgrade-store",
 		Short: "switch the stores to the current format, as the last step of an upgrade",
-		Long: `upgrade-store lets the hosts write data that releases up to commit 1885cef do not understand. Run it
-once you will not roll back to such a release; it cannot be undone. It changes nothing while such a
-host is a member, or a member does not answer. A new store needs no upgrade.`,
+		Long: `upgrade-store lets the hosts write store format 2, which releases without this command cannot read.
+Run it once you will not roll back to such a release; it cannot be undone. It changes nothing while
+such a host is a member, or a member does not answer. A new store needs no upgrade.`,
 		Example: "  clusterluck entity upgrade-store",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
