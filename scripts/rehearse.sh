@@ -53,6 +53,7 @@ refuse() {
 
 # release VERSION publishes a version from the clone to the temporary repository.
 release() {
+	local dir
 	echo "-- release $1"
 	scripts/release.sh "$1" | sh -eux
 	[ "$(git describe --tags --match 'v*')" = "$1" ] || fail "make dist would not stamp $1"
@@ -61,6 +62,9 @@ release() {
 		fail "these lines are out of date"
 	fi
 	scripts/pin.sh --check
+	for dir in "${released[@]}"; do
+		go -C "$dir" mod tidy -diff
+	done
 	# The workspace and the unreleased modules must load without an edit.
 	GOWORK='' go list work >/dev/null
 	go -C examples list -deps ./... >/dev/null

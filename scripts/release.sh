@@ -52,6 +52,17 @@ require_siblings() {
 	done
 }
 
+# record_checksums DIR replaces the checksums of a module's siblings. With current pins,
+# the siblings' code is unchanged, and so are the module's other dependencies.
+record_checksums() {
+	local module
+	[ -n "$(siblings "$1")" ] || return 0
+	rewrite "$1/go.sum" "\#^${root}[/ ]#d"
+	for module in $(siblings "$1" | cut -d ' ' -f 1); do
+		go -C "$1" mod download "$module@$version"
+	done
+}
+
 # make_commit adds the release commit to the current branch, with its tags.
 #
 # A go.sum holds the checksums of the module's siblings, so they must be final and
@@ -69,7 +80,7 @@ make_commit() {
 
 	for dir in "${released[@]}"; do
 		require_siblings "$dir"
-		go -C "$dir" mod tidy
+		record_checksums "$dir"
 		git commit -qa --amend --no-edit
 		git push -q "$tmp/remote.git" "HEAD:refs/tags/$(tag_of "$dir")"
 	done
@@ -89,7 +100,7 @@ verify() {
 	for dir in "${released[@]}"; do
 		while read -r module required; do
 			[ "$required" = "$version" ] || fail "$dir/go.mod requires $module $required, want $version"
-			go -C "$dir" mod download "$module"
+			go -C "$dir" mod download "$module@$version"
 		done < <(siblings "$dir")
 	done
 	git diff --quiet HEAD || fail "a go.sum is incomplete"
@@ -119,9 +130,10 @@ trap 'rm -rf "$tmp"' EXIT
 	identity=$(git var GIT_COMMITTER_IDENT)
 	email=${identity#*<}
 	use_local_remote "$tmp/remote.git"
-	use_temporary_cache "$tmp/modules"
 	git clone -q -c user.name="${identity%% <*}" -c user.email="${email%%>*}" "$tmp/remote.git" "$tmp/tree"
 	cd "$tmp/tree"
+	scripts/pin.sh
+	use_temporary_cache "$tmp/modules"
 	make_commit
 	verify
 ) >&2
