@@ -23,8 +23,8 @@ func (s *Store) bind(ctx context.Context) (err error) {
 	return err
 }
 
-// A shardedQueue implements [store.Table] and [store.Finder]. Scheduled, Ready and Change omit the rows of a
-// shard that is down, unless all are. List, Measure and Find fail then.
+// A shardedQueue implements [store.Table] and [store.Finder]. Scheduled, Ready, Held and Change omit the rows
+// of a shard that is down, unless all are. List, Measure and Find fail then.
 type shardedQueue struct{ *Store }
 
 // The columns of [storage.ScanRow].
@@ -97,6 +97,32 @@ func (c conn) readyStatement(q store.ReadyQuery) (statement string, args []any) 
 		parts = append(parts, `(`+selectArcs(arc)+`)`)
 	}
 	return strings.Join(parts, ` UNION ALL `), args
+}
+
+func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
+	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
+		statement, args := c.heldStatement(q, now)
+		return query(c, storage.ScanRow, statement, args...)
+	}))
+	rows, now := merge(pages, storage.CreatedOrder, math.MaxInt)
+	return rows, now, wrap("list held rows", err)
+}
+
+// heldStatement returns the SELECT of the leases at the time now, or its union with that of the unleased messages.
+func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, args []any) {
+	args = []any{[]byte(q.Kind), now, now + q.Within.Microseconds()}
+	var ends []string
+	for _, end := range storage.LeaseEnds(q.Within, now) {
+		ends = append(ends, `due BETWEEN ? AND ?`)
+		args = append(args, end, end+store.LeaseSpread)
+	}
+	leased := `SELECT ` + headerColumns + c.fromQueue("by_due", `kind = ? AND due > ? AND due <= ? AND attempts > 0 AND (`+strings.Join(ends, ` OR `)+`)`)
+	if !q.Unleased {
+		return leased, args
+	}
+	unleased := `SELECT ` + headerColumns + c.fromQueue("by_age", `kind = ? AND alarm = 0 AND created BETWEEN ? AND ? AND due > ? AND attempts = 0`)
+	args = append(args, []byte(q.Kind), now-store.SendDelay.Microseconds(), now, now)
+	return `(` + leased + `) UNION ALL (` + unleased + `)`, args
 }
 
 // A rowPage is one shard's part of a result.

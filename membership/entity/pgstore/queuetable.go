@@ -29,7 +29,7 @@ func (s *TxStore) bind(ctx context.Context) (err error) {
 type queueTable struct{ *TxStore }
 
 // tableStatements holds the SQL of a [queueTable].
-type tableStatements struct{ oldestScheduled, newestScheduled, ready, change, list, measure, find string }
+type tableStatements struct{ oldestScheduled, newestScheduled, ready, held, change, list, measure, find string }
 
 // rowColumns returns the columns of [storage.ScanRow] for a row named q.
 func rowColumns(lastError, body string) string {
@@ -69,6 +69,18 @@ func newTableStatements(fill func(string) string) tableStatements {
 			FROM unnest((SELECT $4::text::bigint[]), (SELECT $5::text::bigint[])) WITH ORDINALITY AS arc (low, high, n), LATERAL (
 				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + ` LIMIT (SELECT $6::bigint)
 			) AS found ORDER BY n` + limit),
+
+		// The limits are none, but make the planner read the two indexes in order.
+		held: headers(`SELECT found.* FROM (
+				SELECT date_trunc('second', now()) + n * interval '1 microsecond' AS low FROM unnest((SELECT $2::text::bigint[])) AS n
+			) AS lease, LATERAL (
+				SELECT * FROM {queue} WHERE ` + ofKind + ` AND due BETWEEN low AND low + $3::bigint * interval '1 microsecond' AND attempts > 0
+				ORDER BY due LIMIT (SELECT NULL::bigint)
+			) AS found WHERE due > now() AND due <= now() + $4::bigint * interval '1 microsecond'
+			UNION ALL (
+				SELECT * FROM {queue} WHERE $5::boolean AND ` + ofKind + ` AND {messages} AND attempts = 0 AND due > now()
+				AND created BETWEEN now() - $6::bigint * interval '1 microsecond' AND now() ORDER BY created LIMIT (SELECT NULL::bigint)
+			)`),
 
 		// This locks and commits as reschedule does. A character that the database's encoding lacks must not
 		// fail the batch.
@@ -112,15 +124,29 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 }
 
 func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
-	var lows, highs []string
+	var lows, highs []int64
 	for _, arc := range q.Arcs {
-		lows = append(lows, strconv.FormatInt(arc.First, 10))
-		highs = append(highs, strconv.FormatInt(arc.Last, 10))
+		lows = append(lows, arc.First)
+		highs = append(highs, arc.Last)
 	}
-	array := func(elements []string) string { return "{" + strings.Join(elements, ",") + "}" }
-	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), array(lows), array(highs), q.ArcLimit())
+	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), arrayText(lows), arrayText(highs), q.ArcLimit())
 	slices.SortStableFunc(rows, storage.ReadyOrder)
 	return rows, now, wrap("list ready rows", err)
+}
+
+func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
+	rows, now, err := t.headers(ctx, t.sql.held, blob([]byte(q.Kind)), arrayText(store.LeaseOffsets(q.Within)), store.LeaseSpread,
+		q.Within.Microseconds(), q.Unleased, store.SendDelay.Microseconds())
+	return rows, now, wrap("list held rows", err)
+}
+
+// arrayText returns the argument for an array of integers.
+func arrayText(numbers []int64) string {
+	elements := make([]string, len(numbers))
+	for i, n := range numbers {
+		elements[i] = strconv.FormatInt(n, 10)
+	}
+	return "{" + strings.Join(elements, ",") + "}"
 }
 
 // floor returns the argument for the earliest due. NULL is no limit.

@@ -27,7 +27,10 @@ func (s *Store) bind(ctx context.Context) (err error) {
 type queueTable struct{ *Store }
 
 // tableStatements holds the SQL of a [queueTable].
-type tableStatements struct{ oldestScheduled, newestScheduled, ready, readyPerArc, change, list, measure, earliest, find string }
+type tableStatements struct {
+	oldestScheduled, newestScheduled, ready, readyPerArc, held string
+	change, list, measure, earliest, find                      string
+}
 
 func newTableStatements(fill func(string) string) tableStatements {
 	const (
@@ -52,6 +55,12 @@ func newTableStatements(fill func(string) string) tableStatements {
 		readyPerArc: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} AS q WHERE q.rowid IN (
 			SELECT rowid FROM {queue} INDEXED BY {pos}
 			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4)`),
+
+		// The unary plus keeps SQLite from reading the whole range up to ?5 in place of each narrow one.
+		held: fill(`SELECT ` + header + ` FROM (SELECT value AS low FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {due}
+			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0
+			UNION ALL SELECT ` + header + ` FROM {queue} INDEXED BY {age}
+			WHERE ?6 AND kind = {kind} AND (method = x'') = 0 AND created BETWEEN ?7 AND ?4 AND due > ?4 AND attempts = 0`),
 
 		change: fill(`UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
 				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
@@ -94,6 +103,14 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	rows, err := query(ctx, t.Store, statement, args, false, storage.ScanRow)
 	slices.SortStableFunc(rows, storage.ReadyOrder)
 	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
+}
+
+func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
+	now := now()
+	ends, _ := json.Marshal(storage.LeaseEnds(q.Within, now)) // integers cannot fail
+	args := []any{[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(), q.Unleased, now - store.SendDelay.Microseconds()}
+	rows, err := query(ctx, t.Store, t.sql.held, args, false, storage.ScanRow)
+	return rows, time.UnixMicro(now), wrap("list held rows", err)
 }
 
 func (t queueTable) Change(ctx context.Context, changes []store.Change) (changed []store.Row, err error) {

@@ -74,6 +74,7 @@ var checks = []struct {
 	{"Kinds", optional(checkKinds)},
 	{"TableScheduled", onTable(checkScheduled)},
 	{"TableReady", onTable(checkReady)},
+	{"TableHeld", onTable(checkHeld)},
 	{"TableChange", onTable(checkChange)},
 	{"TableConcurrentChanges", onTable(checkConcurrentChanges)},
 	{"TableMeasure", onTable(checkMeasure)},

@@ -45,6 +45,18 @@ func (t memoryTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row
 	return q.Select(rows), now(), err
 }
 
+func (t memoryTable) Held(ctx context.Context, q store.HeldQuery) (rows []store.Row, _ time.Time, _ error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := now()
+	for _, r := range t.queue {
+		if r.Kind == q.Kind && q.Matches(r, now) {
+			rows = append(rows, header(r))
+		}
+	}
+	return rows, now, ctx.Err()
+}
+
 func (t memoryTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
 	now := now()
 	return t.first(ctx, limit, storage.CreatedOrder, whole, func(r *store.Row) bool {

@@ -129,6 +129,59 @@ func checkReady(s tableScript) {
 	s.ready(store.ReadyQuery{Arcs: []store.Arc{{Last: 2}, {First: 3, Last: 9}}, PerArc: 3, Limit: 5}, "1", "0", "3", "7", "6")
 }
 
+// held expects the rows for the given keys, which are sorted.
+func (s tableScript) held(q store.HeldQuery, keys ...string) []store.Row {
+	q.Kind = "kind"
+	rows, now, err := s.table.Held(s.ctx, q)
+	s.want(err != nil || now.After(past) && now.Before(future), "Held: got the time %v", now)
+	slices.SortFunc(rows, func(a, b store.Row) int { return strings.Compare(a.Key, b.Key) })
+	return s.keys(fmt.Sprintf("Held(%+v)", q), rows, err, keys)
+}
+
+// checkHeld puts leases among rows in every other state, all of which become due within the same time.
+func checkHeld(s tableScript) {
+	const within = 2 * time.Minute
+	s.held(store.HeldQuery{Within: within, Unleased: true})
+	running := store.MarkFor(store.StatusRunning, 0)
+	for _, row := range []struct {
+		kind, key      string
+		status         store.Status
+		attempts, mark int
+		delay          time.Duration
+	}{
+		{"kind", "first lease", store.StatusRunning, 1, running, time.Minute},
+		{"kind", "last lease", store.StatusRunning, 9, store.MarkFor(store.StatusRunning, store.MaxCrashes-1), within - 2*time.Second},
+		{"kind", "longer lease", store.StatusRunning, 1, running, within + time.Minute},
+		{"other", "other kind", store.StatusRunning, 1, running, time.Minute},
+		{"kind", "failed", store.StatusFailed, 1, running - 1, time.Minute},
+		{"kind", "crashed", store.StatusCrashed, 1, store.MarkFor(store.StatusCrashed, 1), time.Minute},
+		{"kind", "coincidence", store.StatusWaiting, 0, running, time.Minute},
+	} {
+		s.commit(entity.Commit{Kind: row.kind, Key: row.key, SetAlarm: true, Alarm: past})
+		c := store.QueueChange{Kind: row.kind, Key: row.key, Delay: row.delay, Mark: row.mark, Attempts: row.attempts}
+		s.change("of an alarm", store.Change{QueueChange: c, Pos: store.NoPosition, Status: row.status}, row.key)
+	}
+	s.alarm("expired", past)
+	expired := store.Change{QueueChange: store.QueueChange{Kind: "kind", Key: "expired", Attempts: 1}, Due: store.NextLeaseEnd(past)}
+	s.change("of an alarm", expired, "expired")
+	s.alarm("upcoming", time.Now().Add(time.Second).Truncate(time.Microsecond))
+	s.send(message(1, "message"), message(2, "new message"))
+	lease := store.QueueChange{ID: messageID(1), Delay: time.Minute, Mark: running, Attempts: 1}
+	s.change("to lease", store.Change{QueueChange: lease, Pos: store.NoPosition, Status: store.StatusRunning}, "message")
+
+	r := s.held(store.HeldQuery{Within: within}, "first lease", "last lease", "message")[2]
+	s.want(r.ID == messageID(1) && r.Status == store.StatusRunning && r.StatusDue.Equal(r.Due) && len(r.Body) == 0, "Held: got the header %+v", r)
+
+	// Only a recent message counts, so on a slow machine the time of the read decides.
+	s.send(message(3, "newest message"))
+	rows, now, err := s.table.Held(s.ctx, store.HeldQuery{Kind: "kind", Unleased: true})
+	s.want(err == nil && !slices.ContainsFunc(rows, func(r store.Row) bool { return r.IsAlarm() || r.Attempts > 0 }),
+		"Held: got %+v and error %v, want only unleased messages", rows, err)
+	found := slices.ContainsFunc(rows, func(r store.Row) bool { return r.ID == messageID(3) })
+	newest := s.change("to read", store.Change{QueueChange: store.QueueChange{ID: messageID(3)}, Pos: store.NoPosition}, "newest message")
+	s.want(found == (now.Sub(newest.Created) < store.SendDelay), "Held: at %v, got %+v after the message %+v", now, rows, newest)
+}
+
 // checkChange takes a message through its states.
 func checkChange(s tableScript) {
 	s.send(message(1, "key"))

@@ -46,6 +46,16 @@ func Apply(c *store.Change, r *store.Row, now int64) {
 	r.Crashes = c.Crashes
 }
 
+// LeaseEnds returns the times of [store.LeaseOffsets] at the time now. All are in Unix microseconds.
+func LeaseEnds(within time.Duration, now int64) []int64 {
+	second := now - now%time.Second.Microseconds()
+	ends := store.LeaseOffsets(within)
+	for i := range ends {
+		ends[i] += second
+	}
+	return ends
+}
+
 // ScheduledOrder returns the order of the rows of q.
 func ScheduledOrder(q store.ScheduledQuery) func(a, b store.Row) int {
 	if q.Newest {

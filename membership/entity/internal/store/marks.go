@@ -80,6 +80,31 @@ func decodeMark(due time.Time, attempts int) (_ Status, crashes int) {
 	return StatusWaiting, 0
 }
 
+// LeaseSpread is the number of microseconds by which the marks of leases differ.
+const LeaseSpread = MaxCrashes - 1
+
+// LeaseOffsets returns the times at which a lease can end within the given time, in microseconds from the start of
+// the current second. Each stands for [LeaseSpread] further microseconds. Every lease has a mark, so the index on
+// Due finds all leases with one seek for each second, whereas no index has the status.
+func LeaseOffsets(within time.Duration) (offsets []int64) {
+	for second := time.Duration(0); second <= within+time.Second; second += time.Second {
+		offsets = append(offsets, second.Microseconds()+markRunning)
+	}
+	return offsets
+}
+
+// NextLeaseEnd returns the earliest time at which a lease can end that is not before t.
+func NextLeaseEnd(t time.Time) time.Time {
+	first := t.Truncate(time.Second).Add(markRunning * time.Microsecond)
+	switch {
+	case t.Before(first):
+		return first
+	case t.Sub(first) <= LeaseSpread*time.Microsecond:
+		return t
+	}
+	return first.Add(time.Second)
+}
+
 // MarkFor returns the QueueChange.Mark of a status, or 0 if it has none.
 func MarkFor(s Status, crashes int) int {
 	switch {

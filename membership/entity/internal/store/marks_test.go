@@ -51,3 +51,11 @@ func TestIsFirstDue(t *testing.T) {
 		}
 	}
 }
+
+func TestNextLeaseEnd(t *testing.T) {
+	for from, want := range map[int64]int64{0: 731_400, 731_400: 731_400, 731_403: 731_403, 731_404: 1_731_400} {
+		if got := NextLeaseEnd(time.UnixMicro(from)).UnixMicro(); got != want {
+			t.Errorf("NextLeaseEnd(%d) = %d, want %d", from, got, want)
+		}
+	}
+}

@@ -123,6 +123,14 @@ func (t intercepted) Ready(ctx context.Context, q ReadyQuery) (rows []Row, now t
 	return rows, now, err
 }
 
+func (t intercepted) Held(ctx context.Context, q HeldQuery) (rows []Row, now time.Time, err error) {
+	rows, err = t.read(ctx, "Held", func(ctx context.Context) (rows []Row, err error) {
+		rows, now, err = t.table.Held(ctx, q)
+		return rows, err
+	})
+	return rows, now, err
+}
+
 func (t intercepted) Change(ctx context.Context, changes []Change) ([]Row, error) {
 	return t.read(ctx, "Change", func(ctx context.Context) ([]Row, error) { return t.table.Change(ctx, changes) })
 }

@@ -26,6 +26,10 @@ type Table interface {
 	// the store's time. It includes rows that are not due.
 	Ready(ctx context.Context, q ReadyQuery) (headers []Row, now time.Time, err error)
 
+	// Held returns the headers of the rows for which [HeldQuery.Matches] holds, in no order, and the store's time.
+	// It reads no row that merely waits for its time, however many are about to be due.
+	Held(ctx context.Context, q HeldQuery) (headers []Row, now time.Time, err error)
+
 	// Change is like Leases.Reschedule. It returns the headers of the changed rows with their new values, and
 	// with the bodies that were requested.
 	Change(ctx context.Context, changes []Change) ([]Row, error)
@@ -71,6 +75,28 @@ func (q ReadyQuery) Select(rows []Row) (selected []Row) {
 		selected = append(selected, rows[:min(arc.Leading(rows), q.ArcLimit())]...)
 	}
 	return selected[:min(len(selected), max(q.Limit, 0))]
+}
+
+// A HeldQuery selects the rows that hosts may be running, for [Table.Held].
+type HeldQuery struct {
+	Kind   string
+	Within time.Duration // from now until the latest end of a lease
+
+	// Unleased adds the messages that were sent less than [SendDelay] ago. Their owners run them without a lease.
+	Unleased bool
+}
+
+// Matches reports whether q selects a row of its kind at the store's time now.
+func (q HeldQuery) Matches(r *Row, now time.Time) bool {
+	if !r.Due.After(now) {
+		return false
+	}
+	if r.Attempts > 0 {
+		status, _ := decodeMark(r.Due, r.Attempts)
+		return status == StatusRunning && r.Due.Sub(now) <= q.Within
+	}
+	justSent := !r.IsAlarm() && !r.Created.After(now) && now.Sub(r.Created) <= SendDelay
+	return q.Unleased && justSent
 }
 
 // An Arc is the positions from First to Last, inclusive. It does not wrap around.
