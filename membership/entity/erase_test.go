@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -157,4 +159,28 @@ func TestEraseClearsReceiptsAndTheErrorOfAPinnedAlarm(t *testing.T) {
 			t.Errorf("got the metadata %q, %v", r.Meta, err)
 		}
 	}, storeMode)
+}
+
+// The killed handler returns at once, and its answer races with that of the kill.
+func TestRemovedMessageDoesNotStartAgain(t *testing.T) {
+	const keys = 200
+	var runs atomic.Int64
+	withBank(t, 1, true, slowAccounts(&runs), func(t *testing.T, b *bank) {
+		for i := range keys {
+			key := "k" + strconv.Itoa(i)
+			b.succeed(slowDeposit.Enqueue(t.Context(), b.store, key, 30*time.Second))
+			elapse(time.Second)
+			var err error
+			if i%2 == 0 {
+				_, err = b.operator("n1").Erase(t.Context(), "account", key)
+			} else {
+				_, err = b.operator("n1").DropMessages(t.Context(), "account", key)
+			}
+			b.succeed(err)
+		}
+		elapse(time.Minute)
+		if got := runs.Load(); got != keys {
+			t.Errorf("%d messages started %d times", keys, got)
+		}
+	})
 }

@@ -154,8 +154,9 @@ type Kind[S any] struct {
 	FailoverDelay time.Duration
 
 	// Timeout limits each run of a handler, from its start, and may be up to 30 days. The handler's
-	// context ends then, or at its caller's deadline if that is earlier. A running handler delays a
-	// planned move of its key for as long. A call without a deadline waits for Timeout plus the node's
+	// context ends then, or at its caller's deadline if that is earlier. A planned move of its key
+	// lets a running handler finish. In memory mode the whole key waits for that, and in store mode
+	// only its other messages and alarms do. A call without a deadline waits for Timeout plus the node's
 	// CallTimeout. Init and timer functions are limited only by HangTimeout.
 	//
 	// By default, a message or an alarm gets a minute, or HangTimeout if that is longer. A call gets

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -312,25 +313,63 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 	}
 }
 
-// The rows of a crash that none of them has caused must not wait for each other for hours.
-func TestSuspectsStartOneAtATimeAndThenFaster(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
-		const count, takes = 100, 25 * time.Second
-		c := newCrashingBank(b)
-		var before, after journal
-		b.onDeposit.Store(before.hook(takes, nil))
-		b.spread(count)
-		elapse(5 * time.Second)
-		b.onDeposit.Store(after.hook(takes, nil))
-		c.links["n1"].Load().cut.Store(true)
-		c.supervise(4 * time.Minute)
+// The rows of a first crash wait only for their leases, whatever their attempts, and not for each other.
+func TestWorkResumesSoonAfterOneCrash(t *testing.T) {
+	for _, failures := range []int{0, 11} {
+		t.Run(strconv.Itoa(failures)+" failures", func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{MaxAttempts: failures + 1}, func(t *testing.T, b *bank) {
+				const count, takes = 100, 25 * time.Second
+				c := newCrashingBank(b)
+				var before, after journal
+				b.onDeposit.Store(before.hook(takes, nil))
+				b.pause(true)
+				b.enqueueEach(1, b.keysOwnedBy("n1", "k", count)...)
+				for _, row := range b.queuedRows(count) {
+					_, err := b.store.Reschedule(t.Context(), []entity.QueueChange{{ID: row.ID, Attempts: failures}})
+					b.succeed(err)
+				}
+				b.pause(false)
+				before.await(t, count, 5*time.Second)
 
-		runs := after.all()
-		if len(runs) != count || runs[1].at.Sub(runs[0].at) < takes {
-			t.Fatalf("got %d runs, want %d of which the first is alone: %v", len(runs), count, runs)
-		}
-		for i := range count {
-			b.wantBalance("k"+strconv.Itoa(i), 1)
+				b.onDeposit.Store(after.hook(takes, nil))
+				c.links["n1"].Load().cut.Store(true)
+				c.supervise(15 * time.Second)
+				if got := len(after.all()); got != count {
+					t.Errorf("%d of %d rows have resumed 15 s after the crash", got, count)
+				}
+				elapse(time.Minute)
+				for i := range count {
+					b.wantBalance("k"+strconv.Itoa(i), 1)
+				}
+			})
+		})
+	}
+}
+
+// No row is guilty by itself, but the host runs out of memory when more than four run at once.
+func TestJobsThatCrashTheirHostTogetherFinish(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		const count, fit = 20, 4
+		c := newCrashingBank(b)
+		var running sync.Map // from the link of a process to the number of its handlers
+		b.onDeposit.Store(new(func(*accountTx) error {
+			link := c.links["n1"].Load()
+			counter, _ := running.LoadOrStore(link, new(atomic.Int32))
+			handlers := counter.(*atomic.Int32)
+			handlers.Add(1)
+			defer handlers.Add(-1)
+			elapse(2 * time.Second)
+			if handlers.Load() > fit {
+				link.cut.Store(true)
+			}
+			elapse(8 * time.Second)
+			return nil
+		}))
+		b.enqueueEach(1, b.keysOwnedBy("n1", "k", count)...)
+		c.supervise(5 * time.Minute)
+		b.queuedRows(0)
+		if c.crashes < 2 {
+			t.Errorf("got %d crashes, want at least 2", c.crashes)
 		}
 	})
 }
@@ -643,8 +682,10 @@ func TestSuspectsRunOneAtATimeAfterAPause(t *testing.T) {
 		b.onDeposit.Store(before.hook(takes, nil))
 		b.spread(20)
 		elapse(5 * time.Second)
-		c.links["n1"].Load().cut.Store(true)
-		c.supervise(15 * time.Second)
+		for range 2 { // the suspects of one crash do not wait for each other
+			c.links["n1"].Load().cut.Store(true)
+			c.supervise(15 * time.Second)
+		}
 		if err := b.operator("n1").Pause(t.Context(), "account"); err != nil {
 			t.Fatal(err)
 		}
@@ -654,6 +695,7 @@ func TestSuspectsRunOneAtATimeAfterAPause(t *testing.T) {
 		if err := b.operator("n1").Resume(t.Context(), "account"); err != nil {
 			t.Fatal(err)
 		}
+		after.await(t, 1, time.Minute)
 		elapse(takes / 2)
 		if got := len(after.all()); got != 1 {
 			t.Errorf("%d suspects run at once after the pause, want 1", got)

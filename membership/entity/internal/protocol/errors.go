@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -38,6 +39,13 @@ var (
 	// owner. A client tries again, and never returns it.
 	ErrRetry = genserver.NewError("entity-retry", "entity is not active on this host")
 
+	// ErrHeld is an ErrRetry for a key whose message or alarm runs at a separated replica. It has the same
+	// code, so only [IsHeld] tells them apart. Its text is part of the protocol.
+	ErrHeld error = &genserver.Error{Code: CodeOf(ErrRetry), Text: heldText}
+
+	// ErrRepeatedConflict is an ErrConflict of a message or an alarm that has had several in a row.
+	ErrRepeatedConflict = fmt.Errorf("%w: another process keeps writing the key while the handler runs", ErrConflict)
+
 	// ErrShed reports that a queued call was refused before its handler ran. Clients report it as
 	// transport.ErrOverload, which a handler cannot return without implying that it ran.
 	ErrShed = genserver.NewError("entity-shed", "the entity cannot handle the call in time")
@@ -66,6 +74,14 @@ var (
 	// know whether that one took it.
 	ErrReplaced = genserver.NewError("entity-replaced", "the host has been replaced")
 )
+
+const heldText = "another host is running a message or an alarm of the key"
+
+// IsHeld reports whether err wraps [ErrHeld], which may have come from another node.
+func IsHeld(err error) bool {
+	remote, ok := errors.AsType[*genserver.Error](err)
+	return ok && remote != nil && remote.Code == CodeOf(ErrRetry) && remote.Text == heldText
+}
 
 // CodeOf returns the code by which errors.Is matches err on another node, or "".
 func CodeOf(err error) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -86,5 +87,21 @@ func (c *call) withLimit(err error) error {
 	case !request.Verbatim && errors.Is(err, transport.ErrTimeout):
 		named.Err = fmt.Errorf("%w: %s", request.Err, c.exceeded)
 	}
+	return &named
+}
+
+// withHold adds the hold of another host to the error of a call that has waited for it and timed out. The last
+// attempt may have ended at any step, so its error need not show that. The result matches the same errors as err.
+func (c *call) withHold(err error) error {
+	request, ok := err.(*genserver.RequestError)
+	if !c.held || !ok || request.Verbatim || !errors.Is(err, transport.ErrTimeout) {
+		return err
+	}
+	hold := protocol.OutcomeOf(protocol.ErrHeld).Text
+	if strings.Contains(err.Error(), hold) {
+		return err
+	}
+	named := *request
+	named.Err = fmt.Errorf("%w; an earlier attempt found that %s", request.Err, hold)
 	return &named
 }

@@ -69,6 +69,7 @@ type call struct {
 
 	intercepted bool // it runs inside the outgoing interceptors
 	receipts    bool // the last attempt went to a host that keeps receipts
+	held        bool // an attempt was turned back with protocol.ErrHeld
 	crashes     int
 	cutoff      time.Time // without a deadline, no attempt begins later
 
@@ -113,6 +114,7 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 		}
 
 		failure := err
+		c.held = c.held || protocol.IsHeld(failure)
 		again, err := c.classify(ctx, failure, located)
 		if c.message != nil && !c.message.end(c, failure) {
 			again = false
@@ -127,7 +129,7 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 			backoff.Wait(ctx, flow.PollMax, nil)
 		}
 		if !again || c.expired(ctx, reserve) {
-			return zero, c.withLimit(c.giveUp(ctx, err))
+			return zero, c.withHold(c.withLimit(c.giveUp(ctx, err)))
 		}
 		placement = c.router.Placement()
 		owner, active = placement.HostOf(c.key)

@@ -110,7 +110,7 @@ func (r *Reporter) Note(m *store.Message, err error, returns time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.undeliverable.note(m, err, returns)
-	if err == nil && len(r.failures) == 0 || errors.Is(err, protocol.ErrConflict) || protocol.IsRefusal(err) {
+	if err == nil && len(r.failures) == 0 || policy.Routine(err) {
 		return
 	}
 	key := store.FailureKey(m.ID, m.Key, m.Method)
@@ -146,10 +146,10 @@ func ErrorText(err error, limit int) string {
 // LogFailure logs at most one failure per second, and none that is normal while keys move or the
 // host closes. The error may be nil.
 func (r *Reporter) LogFailure(m *store.Message, err error) {
-	if err == nil || r.config.Life.Err() != nil || errors.Is(err, protocol.ErrConflict) || errors.Is(err, transport.ErrClosed) {
+	if err == nil || r.config.Life.Err() != nil || errors.Is(err, transport.ErrClosed) {
 		return
 	}
-	if errors.Is(err, protocol.ErrNoTurn) || protocol.IsRefusal(err) {
+	if errors.Is(err, protocol.ErrNoTurn) || policy.Routine(err) {
 		return
 	}
 	if r.config.Failed != nil {

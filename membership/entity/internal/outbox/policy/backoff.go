@@ -71,7 +71,7 @@ const (
 	// maxBlockedDelay, with its jitter and a poll, lets a row run within 30 seconds of its host's repair.
 	maxBlockedDelay = 20 * time.Second
 
-	// MinLease bounds the wait of a row that has not failed, after its holder has crashed.
+	// MinLease is the usual length of a lease, and so the wait of a row after its holder has crashed.
 	MinLease = 10 * time.Second
 
 	// RefundDelay keeps an attempt that does not count from being repeated in a tight loop.
@@ -98,17 +98,7 @@ func BlockedReturn(leased bool, attempts int) time.Duration {
 	return 2 * max(StoreDelay(attempts+1), maxBlockedDelay)
 }
 
-// LeaseDelay returns the length of the lease for an attempt, which is the row's backoff if its holder
-// crashes. The jitter separates a row that causes crashes from those that were leased with it.
-func LeaseDelay(attempt int) time.Duration {
-	delay := max(StoreDelay(attempt), MinLease)
-	if attempt > 1 {
-		return Jitter(delay)
-	}
-	return delay
-}
-
-// LeaseTerm returns the least length of a lease in a store whose statements have the given latency. The
+// LeaseTerm returns the length of a lease in a store whose statements have the given latency. The
 // renewal is due at half of it, and may have to wait for another statement.
 func LeaseTerm(latency time.Duration) time.Duration { return max(MinLease, 5*latency) }
 

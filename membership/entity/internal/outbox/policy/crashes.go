@@ -13,7 +13,7 @@ import (
 // A row is a suspect if a host has crashed while it held the row. Any suspect may be the cause, and further
 // crashes show which:
 //
-//   - After one crash, which usually has no guilty row, suspects start at a quickly growing pace.
+//   - After one crash, which usually has no guilty row, suspects run like any other row, and keep their count.
 //   - After two, they start one by one, the oldest first. The cause of a third crash is then probably among
 //     the last that started.
 //   - After three, they run alone, the newest first. A fourth crash parks the row, and all other suspects
@@ -31,14 +31,15 @@ func ReceiverCrashed(err error) bool {
 	return errors.Is(err, transport.ErrNodeDown) && !transport.NotDelivered(err)
 }
 
-// SuspectsAtOnce returns the number of suspects that a node may run at once, if the next one has the given
-// crashes and suspects have been waiting for the given time. A host may have held thousands, each of which
+// Paced reports whether a row with the given crashes waits for other suspects; see [SuspectsAtOnce].
+func Paced(crashes int) bool { return crashes > 1 }
+
+// SuspectsAtOnce returns the number of [Paced] suspects that a node may run at once, if the next one has the
+// given crashes and suspects have been waiting for the given time. A host may have held thousands, each of which
 // takes long, so the number grows exponentially while no further crash occurs.
 func SuspectsAtOnce(crashes int, waited time.Duration) int {
 	const maxDoublings = 12
 	switch {
-	case crashes == 1:
-		return 1 << min(waited/(30*time.Second), maxDoublings)
 	case waited < gatherTime: // their order matters
 		return 0
 	case crashes == 2:

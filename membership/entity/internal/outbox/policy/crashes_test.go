@@ -13,10 +13,6 @@ func TestSuspectsAtOnce(t *testing.T) {
 		waited  time.Duration
 		want    int
 	}{
-		{1, 0, 1},
-		{1, 29 * time.Second, 1},
-		{1, 2 * time.Minute, 16},
-		{1, 1000 * time.Hour, 4096},
 		{2, 10 * time.Second, 0},
 		{2, 50 * time.Second, 1},
 		{2, 10 * time.Minute, 11},

@@ -39,6 +39,13 @@ func Undeliverable(err error) bool {
 	return errors.Is(err, transport.ErrNoHandler) || errors.Is(err, transport.ErrBadRequest) || errors.Is(err, protocol.ErrBadState)
 }
 
+// Routine reports whether err needs no report: it is a refusal, or one of a row's first conflicts, as are
+// normal while keys move.
+func Routine(err error) bool {
+	conflict := errors.Is(err, protocol.ErrConflict) && !errors.Is(err, protocol.ErrRepeatedConflict)
+	return conflict || protocol.IsRefusal(err)
+}
+
 // Classify returns the outcome of a delivery that has ended with err, which may be nil.
 func Classify(err error) Outcome {
 	if err == nil {

@@ -13,8 +13,8 @@ type Attempt struct {
 	Err   error
 	Early time.Duration // if Err is nil, the time until the alarm is due at its key
 
-	// Blocked is the time for which the fault behind Err has lasted. It is negative for a conflict with
-	// another writer.
+	// Blocked is the time for which the fault behind Err has lasted. It is negative for one of the row's
+	// first conflicts with another writer.
 	Blocked time.Duration
 
 	Failures, Crashes int // of the row, before the attempt

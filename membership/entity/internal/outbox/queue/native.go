@@ -258,7 +258,8 @@ func (r *round) sort(due []store.Row, now time.Time, crowded bool, d Demand) (ch
 		own := d.Share.Has(row.Key)
 		anyOwn = anyOwn || own
 		_, backlogged := d.Backlogged[row.Key]
-		first := !r.contended && (row.IsAlarm() || !backlogged)
+		// An expired lease has had its turn, and must not wait behind the rows that have become due since.
+		first := row.Status == store.StatusRunning || !r.contended && (row.IsAlarm() || !backlogged)
 		switch {
 		case own && first && d.Offer(row) == Taken:
 		case own || crowded || now.Sub(row.Due) >= ownerTime:

@@ -15,6 +15,9 @@ import (
 
 // Begin reports whether the handler of a message or an alarm may start. If so, the entity calls
 // [Scheduler.End] after it.
+//
+// A record starts at most once. A drop leaves a started record alone, so a repetition of its call, as after a kill
+// of the entity, could otherwise run a message that has been deleted.
 func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,18 +25,24 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 		return !s.drops.deleted(inv.Message)
 	}
 	r := s.records[inv.Record]
-	if r != nil {
-		s.advanceLocked(r, running)
-		s.fillLocked(r.lane)
+	if r == nil || r.started() || s.drops.since(&r.Message, r.added) {
+		return false
 	}
-	return r != nil
+	s.advanceLocked(r, running)
+	s.fillLocked(r.lane)
+	return true
 }
 
-// End frees the slot of a handler that has returned. The next row need not wait for its commit.
-func (s *Scheduler) End(inv *protocol.Invocation) {
+// End frees the slot of a handler that has returned. The next row need not wait for its commit. If the handler
+// has skipped the user code, as for an alarm that is not quite due, the record has not started after all.
+func (s *Scheduler) End(inv *protocol.Invocation, skipped bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.records[inv.Record]; r != nil {
+	switch r := s.records[inv.Record]; {
+	case r == nil:
+	case skipped:
+		s.advanceLocked(r, sent)
+	default:
 		s.endRunLocked(r)
 	}
 }
@@ -156,6 +165,9 @@ func (s *Scheduler) finish(r *record, took, early time.Duration, err error) {
 	released := r.lane == nil
 	m := r.Message
 	m.Attempts = r.failures + 1
+	if !released {
+		err = s.conflicts.note(r, err, time.Now())
+	}
 	s.mu.Unlock()
 	if released || err != nil && s.config.Life.Err() != nil { // Run releases the record
 		return

@@ -44,8 +44,25 @@
 // Two kinds of rows are forwarded to another host: those of a key whose owner is still in memory mode, and
 // those that a store without leases hands to any host.
 //
+// # Holds
+//
+// A running row holds its key against other hosts. If two hosts ran handlers of one key at once, one commit would
+// fail, and that handler would repeat its external effects. A look is one read of all hosts' leases. A host looks
+// only while the placement does not settle who runs a key, and leaves the rows of a held key in the table.
+//
+// After a move, the new owner gives the previous one a moment to learn of it, and looks. It looks again every 250 ms
+// while a row waits. It does not wait for a host that is down. Its deliveries then load their states again. Calls
+// never wait.
+//
+// Separated replicas each own every key. They lease every message, look after each lease, and return the rows of
+// held keys. Before the handler, the entity loads its state and changes the version, so an update that another
+// replica has admitted loses instead of the delivery. Later updates see the hold, and are turned back; see
+// [Scheduler.AdmitUpdate]. A key rests after one row or one second, whichever is longer, so that they get their turn.
+//
+// Like leases, holds only save work. A look that fails finds none.
+//
 // # Concurrency
 //
-// One goroutine takes rows, another renews and returns them, and each delivery has its own. Scheduler.mu
-// guards the records. It is not held during a delivery or a call to the store.
+// One goroutine takes rows and looks, another renews and returns them, and each delivery has its own.
+// Scheduler.mu guards the records. It is not held during a delivery or a call to the store.
 package scheduler

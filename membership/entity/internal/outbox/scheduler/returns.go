@@ -38,9 +38,13 @@ type ending struct {
 // endingLocked decides the next state of a row whose delivery has failed, or has come too early.
 func (s *Scheduler) endingLocked(r *record, early time.Duration, err error) *ending {
 	c := &s.config
+	blocked := s.faults.note(r, err, c.Outcomes)
+	if errors.Is(err, protocol.ErrRepeatedConflict) {
+		blocked = time.Since(s.conflicts[r.ID].began)
+	}
 	verdict := policy.Judge(policy.Attempt{
 		Err: err, Early: early, Failures: r.failures, Crashes: r.origin.Crashes,
-		MaxAttempts: c.MaxAttempts, Exact: c.NoJitter, Blocked: s.faults.note(r, err, c.Outcomes),
+		MaxAttempts: c.MaxAttempts, Exact: c.NoJitter, Blocked: blocked,
 	})
 	r.failures = verdict.Failures
 	e := &ending{record: r, again: time.Now().Add(verdict.Delay), status: verdict.Status, crashes: verdict.Crashes, mark: verdict.Mark}
@@ -49,7 +53,7 @@ func (s *Scheduler) endingLocked(r *record, early time.Duration, err error) *end
 		e.cause = c.Reporter.LastError(&r.Message)
 	case protocol.IsRefusal(err) && c.Paused():
 		return &ending{record: r}
-	case err != nil && !protocol.IsRefusal(err) && !errors.Is(err, protocol.ErrConflict):
+	case err != nil && !policy.Routine(err):
 		e.cause = dispatch.ErrorText(err, store.MaxErrorLen)
 	}
 	return e

@@ -25,7 +25,8 @@ const (
 	acquittalTime = 30 * time.Second
 )
 
-// A Turnstile counts the suspects that run on a node, of all kinds. The zero value is ready for use.
+// A Turnstile counts the paced suspects that run on a node, of all kinds; see policy.Paced.
+// The zero value is ready for use.
 type Turnstile struct {
 	mu        sync.Mutex
 	running   int
@@ -153,17 +154,20 @@ func (s *Scheduler) takeSuspects() {
 	if all.order == nil && len(all.waiting) > 0 {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
-	if s.takeLineupLocked(&b) || s.formLineupLocked(&b) {
-		return
-	}
+	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {
 			delete(all.waiting, row.ID)
 			continue
 		}
-		limit := policy.SuspectsAtOnce(row.Crashes, time.Since(all.since))
-		if s.startSuspectLocked(&b, row, limit) == queue.HostFull {
-			return
+		switch {
+		case !policy.Paced(row.Crashes):
+			if s.resumeLocked(&b, row) == queue.HostFull {
+				return
+			}
+		case !pacedWait:
+			limit := policy.SuspectsAtOnce(row.Crashes, time.Since(all.since))
+			pacedWait = s.startSuspectLocked(&b, row, limit) == queue.HostFull
 		}
 	}
 	if len(all.waiting) == 0 {
@@ -171,16 +175,27 @@ func (s *Scheduler) takeSuspects() {
 	}
 }
 
-// startSuspectLocked adds the lease of a suspect to a batch, unless limit of them run already.
+// startSuspectLocked is like resumeLocked for a paced suspect, unless limit of them run already.
 func (s *Scheduler) startSuspectLocked(b *batch, row store.Row, limit int) queue.Verdict {
-	if len(b.changes) == maxPage || !s.config.Turnstile.enter(limit, row.Crashes == store.MaxCrashes-1) {
+	if !s.config.Turnstile.enter(limit, row.Crashes == store.MaxCrashes-1) {
+		return queue.HostFull
+	}
+	verdict := s.resumeLocked(b, row)
+	if verdict != queue.Taken {
+		s.config.Turnstile.leave()
+	}
+	return verdict
+}
+
+// resumeLocked adds the lease of a suspect to a batch, if there is room.
+func (s *Scheduler) resumeLocked(b *batch, row store.Row) queue.Verdict {
+	if len(b.changes) >= maxPage {
+		s.config.Schedule.Wake() // for the next batch
 		return queue.HostFull
 	}
 	verdict := s.reserveLocked(b, row)
 	if verdict == queue.Taken {
 		delete(s.suspects.waiting, row.ID)
-	} else {
-		s.config.Turnstile.leave()
 	}
 	return verdict
 }

@@ -67,6 +67,7 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	defer s.mu.Unlock()
 	s.misses.prune(now)
 	s.unconfirmed.prune(now)
+	s.conflicts.prune(s.byID, now)
 	heads := s.headsLocked()
 	room := s.room()
 	for l, head := range heads {

@@ -1,0 +1,199 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// These tests check that no write of another host wastes the run of a message or an alarm.
+
+// withSeparated runs test on the hosts n1 to n3, which share only their store. A statement takes 2 ms.
+func withSeparated(t *testing.T, test func(*testing.T, *bank)) {
+	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		b.kind.Store = s
+		b.start(b.Add("n2"))
+		b.start(b.Add("n3"))
+		var replicas []membership.Replica
+		for _, node := range b.Nodes() {
+			replicas = append(replicas, membership.Replica{ID: node.ID(), Addr: node.Addr(), Kinds: []string{"account"}, Unreachable: true})
+		}
+		for _, node := range b.Nodes() {
+			node.ReportReplicas(replicas)
+		}
+		s.latency.Store(int64(2 * time.Millisecond))
+		elapse(time.Second)
+		test(t, b)
+	})
+}
+
+// update adds 1 to the balance of a key through a node. It does not call the hook of deposits.
+func (b *bank) update(ctx context.Context, node *membership.Cluster, key string) error {
+	b.scripts.Store(script("update"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+		tx.State.Balance++
+		return nil, nil
+	})
+	_, err := runScript.Call(ctx, node, key, "update")
+	return err
+}
+
+// updateThroughAll makes n updates of a key at the given interval, through each node in turn.
+func (b *bank) updateThroughAll(key string, n int, interval time.Duration) {
+	nodes := b.Nodes()
+	var calls sync.WaitGroup
+	for i := range n {
+		ctx := b.within(10 * time.Second)
+		calls.Go(func() {
+			if err := b.update(ctx, nodes[i%len(nodes)], key); err != nil {
+				b.t.Errorf("update %d: %v", i, err)
+			}
+		})
+		elapse(interval)
+	}
+	calls.Wait()
+}
+
+func TestMoveRepeatsNoMessageOfABusyKey(t *testing.T) {
+	const keys, each = 8, 4
+	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		var j journal
+		b.onDeposit.Store(j.hook(3*time.Second, nil))
+		b.enqueueEach(each, b.keysOwnedBy("n2", "k", keys)...)
+		elapse(time.Second)
+		b.drain("n2")
+		elapse(time.Second)
+		b.restart("n2", s) // the keys move back
+		elapse(20 * time.Second)
+		b.queuedRows(0)
+		j.wantFirstAttempts(t, keys*each)
+	})
+}
+
+// The leases end after more rows are due than any single read returns.
+func TestUpcomingRowsHideNoHold(t *testing.T) {
+	const upcoming = 12_000
+	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		var j journal
+		b.onDeposit.Store(j.hook(2*time.Second, nil))
+		b.enqueueEach(2, b.keyOf("n2"))
+		j.await(t, 1, 2*time.Second)
+		for i := range upcoming {
+			due := time.Now().Add(8*time.Second + time.Duration(i)*100*time.Microsecond)
+			b.succeed(deposit.EnqueueAt(t.Context(), b.store, "later"+strconv.Itoa(i), 1, due))
+		}
+		b.drain("n2")
+		elapse(3 * time.Second)
+		if runs := j.all(); len(runs) != 2 || runs[1].at.Sub(runs[0].at) < 2*time.Second {
+			t.Errorf("got the runs %v, want two, one after the other", runs)
+		}
+	})
+}
+
+func TestSeparatedReplicasRunEachRowOnce(t *testing.T) {
+	const jobs, updates = 10, 150
+	withSeparated(t, func(t *testing.T, b *bank) {
+		var j journal
+		b.onDeposit.Store(j.hook(2*time.Second, nil))
+		b.onAlarm.Store(j.hook(2*time.Second, nil))
+		b.remind("k", 5*time.Second)
+		b.enqueueEach(jobs, "k")
+		b.updateThroughAll("k", updates, 200*time.Millisecond)
+		elapse(15 * time.Second)
+		b.queuedRows(0)
+		j.wantFirstAttempts(t, jobs+1)
+		b.wantBalance("k", jobs+updates+1000)
+	})
+}
+
+// Each replica keeps the key active, with a state that the others replace.
+func TestSeparatedReplicaRunsNoMessageOnAStaleState(t *testing.T) {
+	const jobs = 9
+	withSeparated(t, func(t *testing.T, b *bank) {
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		for range jobs {
+			b.updateThroughAll("k", 3, 100*time.Millisecond)
+			b.enqueueEach(1, "k")
+			elapse(3 * time.Second)
+		}
+		j.wantFirstAttempts(t, jobs)
+	})
+}
+
+// startLongJob starts a message of a minute to the key k, and returns a node that does not run it.
+func (b *bank) startLongJob() *membership.Cluster {
+	b.t.Helper()
+	b.succeed(b.update(b.t.Context(), b.Node("n1"), "k"))
+	holder := make(chan string, 1)
+	b.onDeposit.Store(new(func(tx *accountTx) error {
+		holder <- tx.Node().ID()
+		elapse(time.Minute)
+		return nil
+	}))
+	b.enqueueEach(1, "k")
+	id := <-holder
+	nodes := b.Nodes()
+	return nodes[slices.IndexFunc(nodes, func(n *membership.Cluster) bool { return n.ID() != id })]
+}
+
+func TestCallThatTimesOutBehindAHoldNamesIt(t *testing.T) {
+	withSeparated(t, func(t *testing.T, b *bank) {
+		other := b.startLongJob()
+		for i := range 20 { // the deadline meets each step of an attempt
+			err := b.update(b.within(time.Second+time.Duration(i)*time.Millisecond), other, "k")
+			if !errors.Is(err, transport.ErrTimeout) || strings.Count(err.Error(), "another host is running a message or an alarm") != 1 {
+				t.Errorf("got error %v, want a timeout that names the hold", err)
+			}
+		}
+		if got, err := balance.Call(b.within(time.Second), other, "k", struct{}{}); got != 1 || err != nil {
+			t.Errorf("a view returned %d, %v, want 1 without waiting", got, err)
+		}
+	})
+}
+
+func TestEraseReportsAHolderThatItCannotReach(t *testing.T) {
+	withSeparated(t, func(t *testing.T, b *bank) {
+		operator := b.operator(b.startLongJob().ID())
+		if _, err := operator.Erase(b.within(time.Minute), "account", "k"); !errors.Is(err, entity.ErrIncomplete) {
+			t.Errorf("got error %v, want ErrIncomplete", err)
+		}
+		if found, err := operator.Erase(b.within(time.Minute), "account", "k"); found || err != nil {
+			t.Errorf("the repeated Erase = %t, %v, want nothing left", found, err)
+		}
+	})
+}
+
+// The other writer is a host that knows nothing of this one, so no hold helps.
+func TestRepeatedConflictBacksOffAndShowsItsCause(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank, _ *faultyStore) {
+		b.deposit("k", 1, 1)
+		var j journal
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			r, err := b.store.Fetch(t.Context(), "account", "k")
+			if err == nil {
+				_, err = b.store.Commit(t.Context(), entity.Commit{Kind: "account", Key: "k", Old: r.Version, State: r.State, Meta: r.Meta})
+			}
+			return (*j.hook(0, err))(tx)
+		}))
+		b.enqueueEach(1, "k")
+		elapse(2 * time.Minute)
+		if runs := j.all(); len(runs) < 5 || len(runs) > 14 || runs[2].at.Sub(runs[0].at) > 3*time.Second {
+			t.Errorf("got the runs %v, want three prompt ones, and then a backoff", runs)
+		}
+		if row := b.queuedRows(1)[0]; row.Parked || !strings.Contains(row.Error, "another process keeps writing the key") {
+			t.Errorf("got the row %+v, want the conflict as its error", row)
+		}
+		b.onDeposit.Store(nil)
+		elapse(30 * time.Second)
+		b.wantBalance("k", 2)
+	})
+}

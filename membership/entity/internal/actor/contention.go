@@ -1,0 +1,93 @@
+package actor
+
+import (
+	"context"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// This file keeps the writes of other hosts from wasting the run of a message or an alarm. The version check
+// would catch them, but only after the handler's external effects. Package scheduler describes the whole rule.
+
+// fencePatience is how long a delivery competes for its key with the calls at separated replicas.
+const fencePatience = time.Second
+
+// contention holds an activation's knowledge of the other hosts that write its key.
+type contention struct {
+	epoch    uint64 // of Records.Contention, before the state was last known to be current
+	admitted bool   // an update has been admitted since the state was loaded
+	refused  bool   // the last update was not admitted
+}
+
+// prepareRun is like prepare for a.run.
+func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
+	epoch, separated := a.pool.config.Records.Contention()
+	if a.run.Delivery && a.contention.epoch != epoch {
+		return a.prepareDelivery(ctx, epoch, separated)
+	}
+	isUpdate := !a.run.Delivery && !h.readOnly && !h.background
+	if separated && isUpdate {
+		return a.prepareUpdate(ctx, a.freshness(h))
+	}
+	loaded, err = a.prepare(ctx, a.freshness(h))
+	if err == nil && loaded && !separated { // the next delivery need not load the state again
+		a.contention.epoch = epoch
+	}
+	return loaded, err
+}
+
+// prepareDelivery loads the state for a message or an alarm, because another host may have replaced it.
+func (a *Activation) prepareDelivery(ctx context.Context, epoch uint64, separated bool) (loaded bool, err error) {
+	loaded, err = a.prepare(ctx, commit.Latest)
+	if err == nil && separated {
+		err = a.fenceUpdates(ctx)
+	}
+	if err == nil {
+		a.contention.epoch = epoch
+	}
+	return loaded, err
+}
+
+// fenceUpdates changes the key's version. An update that another replica has admitted before the delivery's
+// lease then fails its commit, instead of failing that of the delivery. It creates no record, which a job
+// without a state would leave behind.
+func (a *Activation) fenceUpdates(ctx context.Context) error {
+	began := time.Now()
+	for a.HasState() {
+		_, err := a.committer.Fence(ctx, a.saved)
+		if err != nil {
+			a.stale = true
+		}
+		if err != protocol.ErrConflict || time.Since(began) >= fencePatience {
+			return err
+		}
+		if _, err := a.prepare(ctx, commit.Latest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepareUpdate is like prepare for a call that may write, among separated replicas. It turns the call back
+// while one of them runs a message or an alarm of the key.
+func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
+	records, c := a.pool.config.Records, &a.contention
+	if c.refused {
+		// The holder replaces the state, which is therefore worth loading only after its turn.
+		if err := records.AdmitUpdate(ctx, a.key, false); err != nil {
+			return false, err
+		}
+		need = commit.Latest
+	}
+	loaded, err = a.prepare(ctx, need)
+	if err != nil {
+		return loaded, err
+	}
+	// A key without a state has no version that the holder could have changed.
+	err = records.AdmitUpdate(ctx, a.key, !c.admitted || !a.HasState())
+	c.admitted = err == nil
+	c.refused = err != nil
+	return loaded, err
+}

@@ -1,0 +1,38 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+func TestRecordStartsAtMostOnce(t *testing.T) {
+	inv := &protocol.Invocation{Record: 1}
+	for _, tt := range []struct {
+		name  string
+		after func(*Scheduler) // the first Begin
+		want  bool
+	}{
+		{"while it runs", func(*Scheduler) {}, false},
+		{"after its end", func(s *Scheduler) { s.End(inv, false) }, false},
+		{"after a run without user code", func(s *Scheduler) { s.End(inv, true) }, true},
+		{"after a drop during such a run", func(s *Scheduler) {
+			s.drops = drops{"id": {at: time.Now()}}
+			s.End(inv, true)
+		}, false},
+	} {
+		l := &lane{key: "k"}
+		l.count[sent] = 1
+		r := &record{Message: store.Message{ID: "id", Key: l.key}, serial: inv.Record, added: time.Now(), lane: l, stage: sent}
+		s := &Scheduler{records: map[uint64]*record{r.serial: r}}
+		if !s.Begin(inv) {
+			t.Fatalf("%s: the first Begin is refused", tt.name)
+		}
+		tt.after(s)
+		if got := s.Begin(inv); got != tt.want {
+			t.Errorf("%s: the second Begin = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package scheduler
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// This file shares a key between its rows and its calls, among separated replicas.
+
+// lookLife is the age of a look at which an update asks for another.
+const lookLife = 50 * time.Millisecond
+
+// rests holds the keys that are left to their calls, each with the end of that time.
+type rests map[string]time.Time
+
+func (rs rests) prune(now time.Time) {
+	maps.DeleteFunc(rs, func(_ string, end time.Time) bool { return now.After(end) })
+}
+
+// Contention returns an epoch, which changes whenever another host may have written this host's keys. It also
+// reports whether separated replicas can do so at any time.
+func (s *Scheduler) Contention() (epoch uint64, separated bool) {
+	return s.epoch.Load(), s.separated(s.router.Placement())
+}
+
+// AdmitUpdate returns protocol.ErrHeld while a separated replica runs a row of key. That replica changes the key's
+// version after its lease, which stops an update of any earlier state. So only a state that has been loaded since
+// the last admission needs a new look.
+func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) error {
+	if !s.awaitLook(ctx, loaded) {
+		return protocol.ErrRetry
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.holds.byKey[key].StopsCalls() {
+		return protocol.ErrHeld
+	}
+	return nil
+}
+
+// HeldOutOfReach reports whether a separated replica has leased a row of key. No drop reaches its record.
+func (s *Scheduler) HeldOutOfReach(ctx context.Context, key string) bool {
+	if !s.separated(s.router.Placement()) || !s.awaitLook(ctx, true) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, held := s.holds.byKey[key]
+	return held
+}
+
+// awaitLook waits for the result of askForLook, and reports false if ctx or the host has ended first.
+func (s *Scheduler) awaitLook(ctx context.Context, force bool) bool {
+	looked := s.askForLook(force)
+	if looked == nil {
+		return true
+	}
+	select {
+	case <-looked:
+	case <-time.After(s.term() / 2): // the store hangs, which the caller's own write reports
+	case <-ctx.Done():
+		return false
+	case <-s.config.Life.Done():
+		return false
+	}
+	return true
+}
+
+// askForLook returns a channel that is closed after the next look, which concurrent calls share. Unless force is
+// set, it returns nil if the last look is recent.
+func (s *Scheduler) askForLook(force bool) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &s.holds
+	if !force && time.Since(h.looked) < lookLife {
+		return nil
+	}
+	if h.asked == nil {
+		h.asked = make(chan struct{})
+		s.config.Schedule.Wake()
+	}
+	return h.asked
+}
+
+// mustWaitLocked reports whether the host must not take a row of a lane's key now, because that is held or
+// rests. If so, a look follows, after which the queue offers the row again.
+func (s *Scheduler) mustWaitLocked(l *lane) bool {
+	s.endTurnLocked(l)
+	end, resting := s.rests[l.key]
+	wait := resting && time.Now().Before(end) || l.turnIsOver() || s.heldLocked(s.router.Placement(), l.key)
+	if wait && !s.holds.waiting {
+		s.holds.waiting = true
+		s.config.Schedule.Wake()
+	}
+	return wait
+}
+
+// turnIsOver reports whether the lane may lease no further row before its key has rested.
+func (l *lane) turnIsOver() bool { return !l.turnEnds.IsZero() && time.Now().After(l.turnEnds) }
+
+// endTurnLocked lets the key of a lane rest once the last row of its turn has ended.
+func (s *Scheduler) endTurnLocked(l *lane) {
+	if l.turnIsOver() && l.rows() == 0 {
+		l.turnEnds = time.Time{}
+		s.rests[l.key] = time.Now().Add(s.keyRest())
+	}
+}
+
+func (s *Scheduler) keyRest() time.Duration { return policy.KeyRest(time.Duration(s.latency.Load())) }
