@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -129,12 +130,12 @@ func TestOverlappingSettingsFollowPrecedence(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.line+" "+tt.env+" "+tt.file, func(t *testing.T) {
-			h := home{t, t.TempDir(), map[string]string{}}
+			h := home{t, testenv.NewHome(t), map[string]string{}}
 			for pair := range strings.FieldsSeq(tt.env) {
 				name, value, _ := strings.Cut(pair, "=")
 				h.env["CLUSTERLUCK_"+name] = value
 			}
-			file := filepath.Join(h.dir, "config.json")
+			file := filepath.Join(h.Config, "config.json")
 			if err := os.WriteFile(file, []byte(tt.file), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -162,7 +163,7 @@ func TestHostWithPortSelectsTheNode(t *testing.T) {
 	}
 
 	// Earlier releases can read a context only if its host and port are separate.
-	h := home{t, t.TempDir(), nil}
+	h := home{t, testenv.NewHome(t), nil}
 	h.says(cli.ExitOK, "", "context", "add", "b", "-H", b.Addr())
 	h.says(cli.ExitOK, "--hostname 127.0.0.1 --port "+port, "context", "ls")
 	h.says(cli.ExitUsage, "conflicts", "context", "add", "c", "-H", b.Addr(), "-p", "1")

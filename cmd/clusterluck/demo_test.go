@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The child processes of demo, soak, serve and some tests run this binary. It acts as the command
@@ -20,7 +21,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-test.") {
 		os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
-	os.Exit(m.Run())
+	testenv.Main(m)
 }
 
 var numbers = regexp.MustCompile(`[0-9]+(\.[0-9]+)?`)

@@ -112,7 +112,7 @@ func TestLastHostIsRemovedOnlyWithDiscard(t *testing.T) {
 func TestEnvironmentDoesNotDiscard(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	hostCounters(t, nodes[1])
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	testenv.NewHome(t).Use(t)
 	var out bytes.Buffer
 	e := &app.Env{
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Args: append(to(nodes[1]), "leave", "-o", "ndjson"),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -30,7 +31,7 @@ func simulatedNode(t *testing.T) (*membership.Cluster, *transporttest.Network) {
 // simulatedEnv returns the environment of a command that connects to the host a of a
 // simulated network. Its output is discarded.
 func simulatedEnv(t *testing.T, network *transporttest.Network, args ...string) *app.Env {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // isolate the test from the user's own settings
+	testenv.NewHome(t).Use(t)
 	return &app.Env{
 		Args:  append([]string{"-H", "a", "-p", "7022", "-a", cookie}, args...),
 		Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard,

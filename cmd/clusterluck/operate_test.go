@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
@@ -211,10 +212,10 @@ func (person) IsTerminal() bool { return true }
 
 func TestPlanTakesEffectOnCommit(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
-	a, home := to(nodes[0]), t.TempDir()
+	a := to(nodes[0])
+	testenv.NewHome(t).Use(t)
 	at := func(code int, stdin io.Reader, says string, args ...string) {
 		t.Helper()
-		t.Setenv("XDG_CONFIG_HOME", home)
 		var out strings.Builder
 		e := &app.Env{Stdin: stdin, Stdout: &out, Stderr: &out, Now: time.Now, Args: append(a, args...), Getenv: func(string) string { return "" }}
 		if got := execute(t.Context(), e); got != code || !strings.Contains(out.String(), says) {
@@ -251,8 +252,9 @@ func TestPlanTakesEffectOnCommit(t *testing.T) {
 	at(cli.ExitUsage, nobody, "weight", "plan", "update", "b", "heavy")
 	at(cli.ExitUsage, nobody, "insert, update or remove", "plan")
 
-	home = t.TempDir()
-	if err := os.MkdirAll(filepath.Join(home, "clusterluck", "plan.json"), 0o700); err != nil {
+	home := testenv.NewHome(t)
+	home.Use(t)
+	if err := os.MkdirAll(filepath.Join(home.Config, "clusterluck", "plan.json"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	at(cli.ExitFailed, nobody, "FROM", "plan", "remove", "b")

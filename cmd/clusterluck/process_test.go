@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -36,9 +37,10 @@ var listens = regexp.MustCompile(`(?m)^clusterluck: node ".*" listens at (\S+)$`
 // startServe starts a node and waits until it listens. It is killed when the test ends.
 func startServe(t *testing.T, args ...string) *process {
 	t.Helper()
-	p := &process{config: t.TempDir()}
+	home := testenv.NewHome(t)
+	p := &process{config: home.Config}
 	cmd := exec.Command(os.Args[0], append([]string{"serve"}, args...)...)
-	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+p.config)
+	cmd.Env = append(os.Environ(), home.Env()...)
 	cmd.Stdout = io.Discard
 	p.cmd = proc.New(t, cmd)
 	p.addr = p.cmd.Match(t, listens.String()+"\n")[1]

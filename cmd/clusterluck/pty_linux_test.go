@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A typist runs the command on a pseudo-terminal, sends it keys, and reads its output.
@@ -26,7 +29,7 @@ type typist struct {
 }
 
 // typeTo starts the command with these arguments on a terminal.
-func typeTo(t *testing.T, config string, args ...string) *typist {
+func typeTo(t *testing.T, home testenv.Home, args ...string) *typist {
 	t.Helper()
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
@@ -62,7 +65,7 @@ func typeTo(t *testing.T, config string, args ...string) *typist {
 	p := &typist{T: t, keys: keys, cmd: exec.Command(program, args...)}
 	p.more = sync.NewCond(&p.mu)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = screen, screen, screen
-	p.cmd.Env = append(os.Environ(), "TERM=xterm", "XDG_CONFIG_HOME="+config)
+	p.cmd.Env = slices.Concat(os.Environ(), home.Env(), []string{"TERM=xterm"})
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)

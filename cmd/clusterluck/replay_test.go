@@ -18,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -39,7 +40,7 @@ func TestRecordedSessions(t *testing.T) {
 	if err != nil && !*updateReplay {
 		t.Fatal(err)
 	}
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	testenv.NewHome(t).Use(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := &original{t: t, net: transporttest.New(1), nodes: make(map[string]*membership.Cluster), links: app.NewLinks()}
 		o.settle = func() { time.Sleep(5 * time.Second) } // costs nothing in a bubble

@@ -10,6 +10,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -34,7 +35,7 @@ func node(t *testing.T, id string, join ...string) *membership.Cluster {
 // exit code.
 func command(t *testing.T, stdin string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // isolate the test from the user's own settings
+	testenv.NewHome(t).Use(t)
 	var out, errs bytes.Buffer
 	e := &app.Env{
 		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Now: time.Now, Args: args,

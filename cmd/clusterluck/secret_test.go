@@ -14,6 +14,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -65,7 +66,7 @@ func (f writeFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
 // The note about --key is written just before the cookie is stretched, so a timeout that
 // starts after the stretching also starts after the note.
 func TestStretchingDoesNotCountAgainstTheTimeout(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	testenv.NewHome(t).Use(t)
 	for name, args := range map[string][]string{"command": {"status"}, "wait": {"wait", "--agree"}, "session": nil} {
 		var noted, deadline time.Time
 		ctx, cancel := context.WithCancel(t.Context())
@@ -92,7 +93,7 @@ func TestStretchingDoesNotCountAgainstTheTimeout(t *testing.T) {
 }
 
 func TestDialFailuresAreExplained(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	testenv.NewHome(t).Use(t)
 	for _, tt := range []struct {
 		err  error
 		code int

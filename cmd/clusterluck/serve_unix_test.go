@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // With a new cookie ahead of the old one in its file, a node accepts both.
@@ -72,7 +74,7 @@ func TestServeShutsDownGracefully(t *testing.T) {
 // Ctrl-C on "clusterluck serve 2>&1 | tee log" ends the reader of the log too.
 func TestServeSurvivesClosedLogPipe(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "serve", "--port", "0", "--http", "off", "--cookie-file", cookieFile(t))
-	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
+	cmd.Env = append(os.Environ(), testenv.NewHome(t).Env()...)
 	log, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()

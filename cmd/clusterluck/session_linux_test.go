@@ -10,19 +10,20 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
 // openShell starts a session on a terminal, with the cookie in a file.
-func openShell(t *testing.T, c *membership.Cluster, config string) *typist {
+func openShell(t *testing.T, c *membership.Cluster, home testenv.Home) *typist {
 	t.Helper()
-	file := filepath.Join(config, "cookie")
+	file := filepath.Join(home.Config, "cookie")
 	if err := os.WriteFile(file, []byte(cookie), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	args := to(c)
-	p := typeTo(t, config, append(args[:4:4], "--cookie-file", file)...)
+	p := typeTo(t, home, append(args[:4:4], "--cookie-file", file)...)
 	p.see("Connected to " + c.ID())
 	p.see("> ")
 	return p
@@ -37,7 +38,7 @@ func TestServeEndsWithItsTerminal(t *testing.T) {
 	heard := make(chan os.Signal, 1) // handling SIGHUP keeps children from inheriting nohup's ignored signal
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)
-	p := typeTo(t, t.TempDir(), "serve", "--port", "0", "--http", "off")
+	p := typeTo(t, testenv.NewHome(t), "serve", "--port", "0", "--http", "off")
 	p.see("listens at")
 	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
@@ -59,7 +60,7 @@ func TestDemoEndsWithItsTerminal(t *testing.T) {
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)
 	t.Setenv("TMPDIR", t.TempDir())
-	p := typeTo(t, t.TempDir(), "demo", "--keep")
+	p := typeTo(t, testenv.NewHome(t), "demo", "--keep")
 	p.see("until you press Ctrl-C")
 	if err := p.keys.Close(); err != nil {
 		t.Fatal(err)
@@ -75,7 +76,7 @@ func TestShellCompletes(t *testing.T) {
 	if err := a.Insert(t.Context(), membership.Node{ID: "beta two", Addr: "10.0.0.2:7022"}, membership.Node{ID: "bad\x1b[2J", Addr: "10.0.0.3:7022"}); err != nil {
 		t.Fatal(err)
 	}
-	p := openShell(t, a, t.TempDir())
+	p := openShell(t, a, testenv.NewHome(t))
 	p.write("insp\t")
 	p.see("inspect ")
 	p.write("--ou\t")
@@ -114,8 +115,8 @@ func TestShellCompletes(t *testing.T) {
 }
 
 func TestShellRemembersLinesWithoutSecrets(t *testing.T) {
-	a, config := node(t, "alpha"), t.TempDir()
-	p := openShell(t, a, config)
+	a, home := node(t, "alpha"), testenv.NewHome(t)
+	p := openShell(t, a, home)
 	p.line("get alpha", "> ")
 	p.line("-a hunter2-hunter2-hunter2 ping", "> ")
 	p.line(" has alpha", "> ")
@@ -124,7 +125,7 @@ func TestShellRemembersLinesWithoutSecrets(t *testing.T) {
 	if code := p.ended(); code != 0 {
 		t.Errorf("exits %d", code)
 	}
-	path := filepath.Join(config, "clusterluck", "history")
+	path := filepath.Join(home.Config, "clusterluck", "history")
 	text, err := os.ReadFile(path)
 	if err != nil || string(text) != "get alpha\nhas beta\nquit\n" {
 		t.Errorf("the history is %q, %v", text, err)
@@ -132,7 +133,7 @@ func TestShellRemembersLinesWithoutSecrets(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the history has the mode %v, %v", info.Mode(), err)
 	}
-	p = openShell(t, a, config)
+	p = openShell(t, a, home)
 	p.write("\x1b[A\x1b[A") // up, twice
 	p.see("has beta")
 	p.write("\r")
@@ -146,7 +147,7 @@ func TestShellRemembersLinesWithoutSecrets(t *testing.T) {
 
 func TestShellSurvivesErrorsAndNodeFailures(t *testing.T) {
 	a := node(t, "alpha")
-	p := openShell(t, a, t.TempDir())
+	p := openShell(t, a, testenv.NewHome(t))
 	p.line("statsu", "did you mean status?")
 	p.line("get", "missing required argument")
 	p.line("help get", "get ID")
@@ -198,7 +199,7 @@ func TestShellSurvivesErrorsAndNodeFailures(t *testing.T) {
 func TestSignalAtThePromptRestoresTheTerminal(t *testing.T) {
 	a := node(t, "alpha")
 	for range 10 {
-		p := openShell(t, a, t.TempDir())
+		p := openShell(t, a, testenv.NewHome(t))
 		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
@@ -217,7 +218,7 @@ func TestShellConnectIsInterruptible(t *testing.T) {
 	}
 	defer l.Close()
 	_, port, _ := strings.Cut(l.Addr().String(), ":")
-	p := typeTo(t, t.TempDir(), "-p", port, "-a", cookie, "--timeout", "1h")
+	p := typeTo(t, testenv.NewHome(t), "-p", port, "-a", cookie, "--timeout", "1h")
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +238,7 @@ func TestShellConnectIsInterruptible(t *testing.T) {
 // Commands can prompt the user, so the shell must restore the terminal's mode for them.
 func TestCommandsCanPromptInShell(t *testing.T) {
 	a := node(t, "alpha")
-	p := openShell(t, a, t.TempDir())
+	p := openShell(t, a, testenv.NewHome(t))
 	p.line("insert beta 10.0.0.2 7022", "> ")
 	p.line("plan remove beta", "> ")
 	p.line("commit", "[y/N] ")

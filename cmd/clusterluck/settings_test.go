@@ -12,20 +12,21 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
 // A home runs command lines that share the settings of one user.
 type home struct {
-	t   *testing.T
-	dir string
+	t *testing.T
+	testenv.Home
 	env map[string]string
 }
 
 func (h home) says(code int, want string, args ...string) string {
 	h.t.Helper()
-	h.t.Setenv("XDG_CONFIG_HOME", h.dir)
+	h.Use(h.t)
 	var out strings.Builder
 	e := &app.Env{
 		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Args: args,
@@ -39,13 +40,13 @@ func (h home) says(code int, want string, args ...string) string {
 
 func TestContextSelectsNode(t *testing.T) {
 	a := node(t, "a")
-	h := home{t, t.TempDir(), map[string]string{}}
+	h := home{t, testenv.NewHome(t), map[string]string{}}
 	host, port, _ := strings.Cut(a.Addr(), ":")
-	secret := filepath.Join(h.dir, "secret")
+	secret := filepath.Join(h.Config, "secret")
 	if err := os.WriteFile(secret, []byte(cookie+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	config := filepath.Join(h.dir, "clusterluck", "config.json")
+	config := filepath.Join(h.Config, "clusterluck", "config.json")
 	if err := os.MkdirAll(filepath.Dir(config), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -87,8 +88,8 @@ func TestContextSelectsNode(t *testing.T) {
 
 // A name such as ring is both a command and a flag of another command.
 func TestConfigKeyMayNameCommandOrFlag(t *testing.T) {
-	h := home{t, t.TempDir(), map[string]string{}}
-	config := filepath.Join(h.dir, "config.json")
+	h := home{t, testenv.NewHome(t), map[string]string{}}
+	config := filepath.Join(h.Config, "config.json")
 	for _, tt := range []struct {
 		file, want string
 		args       []string
@@ -110,13 +111,13 @@ func TestConfigKeyMayNameCommandOrFlag(t *testing.T) {
 }
 
 func TestConfigShowReportsOriginsAndHidesSecrets(t *testing.T) {
-	h := home{t, t.TempDir(), map[string]string{"CLUSTERLUCK_KEY": cookie, "CLUSTERLUCK_PORT": "7099"}}
+	h := home{t, testenv.NewHome(t), map[string]string{"CLUSTERLUCK_KEY": cookie, "CLUSTERLUCK_PORT": "7099"}}
 	out := h.says(cli.ExitOK, "CLUSTERLUCK_PORT", "config", "show", "--origin")
 	if strings.Contains(out, cookie) || !strings.Contains(out, "(a cookie)") || !strings.Contains(out, "7099") {
 		t.Errorf("config show prints\n%s", out)
 	}
 	h.says(cli.ExitOK, "pfactor", "config", "show", "serve")
-	home{t, h.dir, nil}.says(cli.ExitOK, filepath.Join(h.dir, "clusterluck", "cookie"), "config", "show")
+	home{t, h.Home, nil}.says(cli.ExitOK, filepath.Join(h.Config, "clusterluck", "cookie"), "config", "show")
 	h.env["CLUSTERLUCK_TIMEOUT"] = "1s" // the request timeout, which is not the --timeout of wait
 	h.says(cli.ExitOK, "1m0s", "config", "show", "wait")
 	h.says(cli.ExitUsage, "unknown command", "config", "show", "nothing")
@@ -124,7 +125,7 @@ func TestConfigShowReportsOriginsAndHidesSecrets(t *testing.T) {
 
 // The values that config show reports must be those that the command uses.
 func TestConfigShowAppliesTheRightContext(t *testing.T) {
-	h := home{t, t.TempDir(), map[string]string{}}
+	h := home{t, testenv.NewHome(t), map[string]string{}}
 	h.says(cli.ExitOK, "", "context", "add", "prod", "-H", "prod.example")
 	h.says(cli.ExitOK, "", "context", "add", "test", "-H", "test.example")
 	h.says(cli.ExitOK, "", "context", "use", "prod")
@@ -138,11 +139,11 @@ func TestConfigShowAppliesTheRightContext(t *testing.T) {
 
 func TestCookieNewAndDerive(t *testing.T) {
 	a := node(t, "a")
-	h := home{t, t.TempDir(), nil}
+	h := home{t, testenv.NewHome(t), nil}
 	if made := strings.TrimSpace(h.says(cli.ExitOK, "clk1-", "cookie", "new")); made == strings.TrimSpace(h.says(cli.ExitOK, "clk1-", "cookie", "new")) {
 		t.Error("two new cookies are one")
 	}
-	file := filepath.Join(h.dir, "observer")
+	file := filepath.Join(h.Config, "observer")
 	if out := h.says(cli.ExitOK, " to "+file, append(to(a), "cookie", "derive", "--role", "observer", "--file", file)...); strings.Contains(out, "clk1") {
 		t.Errorf("the cookie is in the file, and printed: %s", out)
 	}
@@ -158,8 +159,8 @@ func TestCookieNewAndDerive(t *testing.T) {
 func TestCookiesAreRotated(t *testing.T) {
 	next := transport.NewCookie()
 	nodes := formRing(t, "a", "b")
-	h := home{t, t.TempDir(), nil}
-	file := filepath.Join(h.dir, "next")
+	h := home{t, testenv.NewHome(t), nil}
+	file := filepath.Join(h.Config, "next")
 	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +204,7 @@ func TestInterruptedRotationExplainsHowToResume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := home{t, t.TempDir(), nil}
+	h := home{t, testenv.NewHome(t), nil}
 	a := to(nodes[0])
 	h.says(cli.ExitOK, "accepted", append(a, "cookie", "rotate")...)
 	if err := (membership.Operator{Kernel: nodes[0].Kernel(), Node: "a"}).RotateCookie(t.Context(), id, membership.CookieUsed); err != nil {
@@ -216,7 +217,7 @@ func TestInterruptedRotationExplainsHowToResume(t *testing.T) {
 }
 
 func TestUnknownVariableIsReportedOnce(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	testenv.NewHome(t).Use(t)
 	var stderr strings.Builder
 	code := execute(t.Context(), &app.Env{
 		Stdin: strings.NewReader("version\nversion\n"), Stdout: io.Discard, Stderr: &stderr, Getenv: func(string) string { return "" },

@@ -11,6 +11,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 )
 
@@ -97,7 +98,7 @@ func TestPEMInEveryEncoding(t *testing.T) {
 }
 
 func TestEditedConfigStaysValid(t *testing.T) {
-	h := home{t, t.TempDir(), nil}
+	h := home{t, testenv.NewHome(t), nil}
 	for variant, text := range textfiletest.Variants("{\n\"contexts\": {\"\u00e9\": {}}\n}\n") {
 		path := textfiletest.File(t, text)
 		h.says(0, "", "context", "use", "\u00e9", "--config", path)

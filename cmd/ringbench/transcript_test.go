@@ -15,8 +15,7 @@ import (
 // the diff before committing it.
 var updateTranscripts = flag.Bool("update-transcripts", false, "rewrite testdata/transcripts")
 
-// workFolder changes to a temporary directory with the files of testdata/in, and
-// isolates the test from the user's environment.
+// workFolder changes to a temporary directory with the files of testdata/in.
 func workFolder(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -24,13 +23,6 @@ func workFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dir)
-	t.Setenv("XDG_CONFIG_HOME", dir)
-	t.Setenv("HOME", dir)
-	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "RINGBENCH_") {
-			t.Setenv(name, "")
-		}
-	}
 }
 
 // ringbench runs a command line, which may end in "< file".

@@ -44,13 +44,10 @@ var (
 )
 
 func newSession(t *testing.T) *session {
-	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "CLUSTERLUCK_") || strings.HasPrefix(v, "DATABASE_URL=")
-	})
 	return &session{
 		t:        t,
 		dir:      t.TempDir(),
-		env:      append(env, "GOWORK="),
+		env:      slices.Concat(os.Environ(), testenv.NewHome(t).Env(), []string{"GOWORK="}),
 		database: os.Getenv("TUTORIAL_DATABASE_URL"),
 		nodes:    make(map[string]*exec.Cmd),
 		addrs:    make(map[string]string),
@@ -189,9 +186,8 @@ func (s *session) startNode(words []string, want string) {
 	defer log.Close()
 	cmd := exec.Command(words[len(words)-1])
 	cmd.Dir, cmd.Stderr = s.dir, log
-	// The node generates its cookie in the user's configuration directory.
 	cmd.Env = slices.Concat(s.env, []string{
-		"HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir, "CLUSTERLUCK_HOST=127.0.0.1", "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
+		"CLUSTERLUCK_HOST=127.0.0.1", "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
 	})
 	nodeAddr, httpAddr := "127.0.0.1:7022", "127.0.0.1:7080"
 	ownServer := "" // the address of the program's own HTTP server, if it has one

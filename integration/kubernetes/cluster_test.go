@@ -25,6 +25,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
 	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
@@ -39,7 +40,7 @@ const (
 // all processes and removes all mounts when it exits.
 func TestMain(m *testing.M) {
 	if os.Getenv("KUBERNETES_TEST_DIR") != "" && os.Getpid() == 1 {
-		os.Exit(m.Run())
+		testenv.Main(m)
 	}
 	// The image build has no network, so its modules must be in the cache.
 	if out, err := exec.Command("go", "list", "-deps", "../../cmd/clusterluck", "../../examples/carts").CombinedOutput(); err != nil {

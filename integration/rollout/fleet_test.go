@@ -26,7 +26,7 @@ const patience = 3 * time.Minute
 // TestMain runs a host instead of the tests if the arguments are: host RELEASE ID SEED DIRECTORY.
 func TestMain(m *testing.M) {
 	if len(os.Args) != 6 || os.Args[1] != "host" {
-		os.Exit(m.Run())
+		testenv.Main(m)
 	}
 	if err := runHost(releases[os.Args[2]], os.Args[3], os.Args[4], os.Args[5]); err != nil {
 		log.Fatal(err)
@@ -137,7 +137,6 @@ func (f *fleet) operate(i int, command string, code int, want string) {
 	f.Helper()
 	f.await(fmt.Sprintf("%s exits %d with %q", command, code, want), func() bool {
 		cmd := exec.CommandContext(f.Context(), f.program, append(strings.Fields(command), "--insecure", "-H", f.hosts[i].addr)...)
-		cmd.Env = []string{"HOME=" + f.dir}
 		out, err := cmd.CombinedOutput()
 		f.Logf("%s: %v\n%s", command, err, out)
 		return cmd.ProcessState.ExitCode() == code && strings.Contains(string(out), want)

@@ -72,7 +72,7 @@ func checkBackupGuide(t *testing.T, newDatabase func(name string) guideDatabase)
 	command := func(prefix string) {
 		function := fmt.Sprintf("clusterluck() { ./clusterluck \"$@\" --insecure -H %s; }\n", f.addrs["a"])
 		first, _, _ := strings.Cut(manualBlock(t, "sh", prefix), "\n")
-		runScript(t, dir, function+first, "XDG_CONFIG_HOME="+f.dir)
+		runScript(t, dir, function+first)
 	}
 	requests := make(map[string]customer)
 	subscribe := func(key string, c customer) {

@@ -109,7 +109,6 @@ func (f *fleet) killAll() {
 func (f *fleet) command(programs, id string, code int, want string, args ...string) {
 	f.Helper()
 	cmd := exec.CommandContext(f.Context(), filepath.Join(programs, "clusterluck"), append(args, "--insecure", "-H", f.addrs[id])...)
-	cmd.Env = []string{"HOME=" + f.dir}
 	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), want) {
 		f.Fatalf("%q on %s: %v, want exit code %d and %q:\n%s", args, id, err, code, want, out)
 	}

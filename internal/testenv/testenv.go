@@ -1,6 +1,6 @@
-// Package testenv lets a test choose its size, measure memory, wait for another
-// process, and declare that it skips under the race detector. Only test files may
-// import it.
+// Package testenv isolates tests from the user's settings. It also lets a test choose
+// its size, measure memory, wait for another process, and declare that it skips under
+// the race detector. Only test files may import it.
 //
 // Importing it adds the -long flag to the test binary:
 //
@@ -30,10 +30,14 @@ func Long() bool { return *size > 0 }
 // covers, and give that as the reason.
 func SkipUnderRace(t testing.TB, reason string) {
 	t.Helper()
-	info, ok := debug.ReadBuildInfo()
-	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if raceEnabled() {
 		t.Skip("skipped under the race detector: " + reason)
 	}
+}
+
+func raceEnabled() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // size is the value of the -long flag: an index into the arguments of Size.

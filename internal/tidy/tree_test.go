@@ -49,6 +49,7 @@ var treeRules = []struct {
 	{"no init functions", checkInit},
 	{"fields of a component are private to its files", checkFields},
 	{"no test skips or sleeps", checkTests},
+	{"tests are isolated from the user's settings", checkIsolation},
 	{"links in documents resolve", checkLinks},
 	{"the index lists every page", checkIndex},
 	{"pages named in code and deployment files exist", checkReferences},

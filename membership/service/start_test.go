@@ -7,10 +7,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
@@ -126,14 +128,12 @@ func TestRunJoinsReplicasOnlyIfAskedTo(t *testing.T) {
 }
 
 func TestReplicasOfOneMachineShareItsAddress(t *testing.T) {
-	home := t.TempDir()
-	for _, name := range []string{"XDG_CONFIG_HOME", "HOME", "AppData"} {
-		t.Setenv(name, home)
-	}
+	home := testenv.NewHome(t)
+	home.Use(t)
 	t.Setenv("CLUSTERLUCK_HOST", "127.0.0.1")
 	store := opened(storetest.NewMemory())
 	config, err := service.FromEnvWithStore(store)
-	if files, _ := os.ReadDir(home); err != nil || len(files) > 0 {
+	if files, _ := os.ReadDir(filepath.Join(home.Config, "clusterluck")); err != nil || len(files) > 0 {
 		t.Fatalf("FromEnvWithStore: %v, and the files %v", err, files)
 	}
 	config.Node.Logger = slog.New(slog.DiscardHandler)

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/service"
@@ -62,10 +63,7 @@ func TestInvalidFlagOutranksMissingCookie(t *testing.T) {
 
 // Package service promises to read every flag of serve from the environment, with the same result.
 func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
-	home := t.TempDir()
-	for _, name := range []string{"XDG_CONFIG_HOME", "HOME", "AppData"} {
-		t.Setenv(name, home)
-	}
+	testenv.NewHome(t).Use(t)
 	files := strings.NewReplacer("COOKIES", textfiletest.File(t, comment+"\n"+cookie+"\nanother-cookie-of-the-test\n"),
 		"TOKEN", textfiletest.File(t, "token-of-the-test\n"), "EMPTY", textfiletest.File(t, ""))
 	covered := map[string]bool{"color": true, "config": true, "context": true, "timeout": true} // not about the node
