@@ -130,27 +130,29 @@ func TestReadersOfStdinEndWhenInterrupted(t *testing.T) {
 }
 
 func TestShellCompletion(t *testing.T) {
-	nodes := formRing(t, "ams-1", "ams-2")
-	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
-		wantSays(t, cli.ExitOK, []string{"-H", "x", "-p", "1", "-a", cookie, "completion", shell}, "__complete")
-	}
-	line := append([]string{"__complete"}, to(nodes[0])...)
-	for _, tt := range []struct {
-		words []string
-		want  string
-	}{
-		{[]string{"why", ""}, "ams-1\nams-2\n:4\n"},
-		{[]string{"why", "ams-1", ""}, ":4\n"},
-		{[]string{"plan", "remove", "ams-1", ""}, "ams-2\n:4\n"},
-		{[]string{"call", ""}, "command\ngossip\n:6\n"},
-		{[]string{"call", "gossip@"}, "gossip@ams-1\ngossip@ams-2\n:4\n"},
-		{[]string{"status", ""}, ":4\n"},
-		{[]string{"status", "-o", ""}, "json\ntable\nndjson\n:4\n"},
-		{[]string{"serve", "--cookie-file", ""}, ":0\n"},
-		{[]string{"cookie", "rotate", ""}, ":0\n"},
-	} {
-		if stdout, _, code := command(t, "", append(line, tt.words...)...); code != cli.ExitOK || stdout != tt.want {
-			t.Errorf("%q complete to %q, exit %d, want %q", tt.words, stdout, code, tt.want)
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "ams-1", "ams-2")
+		for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
+			wantSays(t, cli.ExitOK, []string{"-H", "x", "-p", "1", "-a", cookie, "completion", shell}, "__complete")
 		}
-	}
+		line := append([]string{"__complete"}, to(nodes[0])...)
+		for _, tt := range []struct {
+			words []string
+			want  string
+		}{
+			{[]string{"why", ""}, "ams-1\nams-2\n:4\n"},
+			{[]string{"why", "ams-1", ""}, ":4\n"},
+			{[]string{"plan", "remove", "ams-1", ""}, "ams-2\n:4\n"},
+			{[]string{"call", ""}, "command\ngossip\n:6\n"},
+			{[]string{"call", "gossip@"}, "gossip@ams-1\ngossip@ams-2\n:4\n"},
+			{[]string{"status", ""}, ":4\n"},
+			{[]string{"status", "-o", ""}, "json\ntable\nndjson\n:4\n"},
+			{[]string{"serve", "--cookie-file", ""}, ":0\n"},
+			{[]string{"cookie", "rotate", ""}, ":0\n"},
+		} {
+			if stdout, _, code := command(t, "", append(line, tt.words...)...); code != cli.ExitOK || stdout != tt.want {
+				t.Errorf("%q complete to %q, exit %d, want %q", tt.words, stdout, code, tt.want)
+			}
+		}
+	})
 }

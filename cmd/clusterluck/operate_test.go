@@ -80,34 +80,36 @@ func wantSays(t *testing.T, code int, args []string, says ...string) string {
 }
 
 func TestStatusAndCheckReportDownMember(t *testing.T) {
-	nodes := formRing(t, "a", "b", "c")
-	a := to(nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "status"), `ring "ring": all 3 members agree`, "this node")
-	wantSays(t, cli.ExitOK, append(a, "check"), "3 of 3 members responded, and they agree")
-	kill(t, nodes[2], nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "status"), "2 of 3 members are up, and they agree; down: c")
-	wantSays(t, cli.ExitDegraded, append(a, "check"), "no response: c", "c did not respond: connection refused")
-	wantSays(t, cli.ExitUnreachable, append(a, "servers", "c"), "c is down: connection refused; see clusterluck why c")
-	wantSays(t, cli.ExitOK, append(a, "status", "--color", "always"), "c     \x1b[31mdown\x1b[0m        3")
-	wantSays(t, cli.ExitDegraded, append(a, "check", "--color", "always"), "c     \x1b[31mno response\x1b[0m        -")
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		a := to(nodes[0])
+		wantSays(t, cli.ExitOK, append(a, "status"), `ring "ring": all 3 members agree`, "this node")
+		wantSays(t, cli.ExitOK, append(a, "check"), "3 of 3 members responded, and they agree")
+		kill(t, nodes[2], nodes[0])
+		wantSays(t, cli.ExitOK, append(a, "status"), "2 of 3 members are up, and they agree; down: c")
+		wantSays(t, cli.ExitDegraded, append(a, "check"), "no response: c", "c did not respond: connection refused")
+		wantSays(t, cli.ExitUnreachable, append(a, "servers", "c"), "c is down: connection refused; see clusterluck why c")
+		wantSays(t, cli.ExitOK, append(a, "status", "--color", "always"), "c     \x1b[31mdown\x1b[0m        3")
+		wantSays(t, cli.ExitDegraded, append(a, "check", "--color", "always"), "c     \x1b[31mno response\x1b[0m        -")
 
-	var s struct {
-		Members []struct {
-			State  membership.Status
-			Owns   float64
-			Silent time.Time `json:"silent_since"`
+		var s struct {
+			Members []struct {
+				State  membership.Status
+				Owns   float64
+				Silent time.Time `json:"silent_since"`
+			}
 		}
-	}
-	if err := json.Unmarshal([]byte(wantSays(t, cli.ExitOK, append(a, "status", "-o", "json"))), &s); err != nil {
-		t.Fatal(err)
-	}
-	sum := 0.0
-	for _, m := range s.Members {
-		sum += m.Owns
-	}
-	if len(s.Members) != 3 || sum < 0.999 || sum > 1.001 || s.Members[2].State != membership.StatusDown || s.Members[2].Silent.IsZero() {
-		t.Errorf("status is %+v", s)
-	}
+		if err := json.Unmarshal([]byte(wantSays(t, cli.ExitOK, append(a, "status", "-o", "json"))), &s); err != nil {
+			t.Fatal(err)
+		}
+		sum := 0.0
+		for _, m := range s.Members {
+			sum += m.Owns
+		}
+		if len(s.Members) != 3 || sum < 0.999 || sum > 1.001 || s.Members[2].State != membership.StatusDown || s.Members[2].Silent.IsZero() {
+			t.Errorf("status is %+v", s)
+		}
+	})
 }
 
 // A keyOwners is an element of the JSON output of owners.
@@ -150,30 +152,32 @@ func TestOwnersMatchTheNode(t *testing.T) {
 }
 
 func TestWhyExplainsRemoval(t *testing.T) {
-	nodes := formRing(t, "a", "b", "c")
-	if err := nodes[1].Remove(t.Context(), "c"); err != nil {
-		t.Fatal(err)
-	}
-	converge(t, nodes[:2], 2)
-	a := to(nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "why", "c"), "c is not in the ring", "b removed c", "c is no longer in the ring: removed by b")
-	wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring and is up, according to a", "b joined the ring by meeting another node")
-	converge(t, nodes[2:], 1)
-	wantSays(t, cli.ExitOK, append(to(nodes[2]), "status"), "c is standalone: b removed it from the ring")
-	fresh := to(node(t, "new"))
-	wantSays(t, cli.ExitOK, append(fresh, "status"), "new is standalone: it has not joined a cluster since it started")
-	wantSays(t, cli.ExitOK, append(fresh, "check"), "new is standalone: see clusterluck status for the reason")
-	wantSays(t, cli.ExitOK, append(fresh, "join", "shop"), "true")
-	wantSays(t, cli.ExitOK, append(fresh, "status"), `new is standalone in ring "shop": it has not joined a cluster`)
-	wantSays(t, cli.ExitNotFound, append(a, "why", "nobody"), `a has no record of node "nobody"`)
-	wantSays(t, cli.ExitOK, append(a, "events"), "c is no longer in the ring: removed by b")
-	out := wantSays(t, cli.ExitOK, append(a, "events", "-o", "ndjson"))
-	for line := range strings.Lines(out) {
-		var e clusterhttp.Event
-		if err := json.Unmarshal([]byte(line), &e); err != nil || e.Seq == 0 || e.Meaning == "" {
-			t.Errorf("%s is read as %+v, error %v", line, e, err)
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		if err := nodes[1].Remove(t.Context(), "c"); err != nil {
+			t.Fatal(err)
 		}
-	}
+		converge(t, nodes[:2], 2)
+		a := to(nodes[0])
+		wantSays(t, cli.ExitOK, append(a, "why", "c"), "c is not in the ring", "b removed c", "c is no longer in the ring: removed by b")
+		wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring and is up, according to a", "b joined the ring by meeting another node")
+		converge(t, nodes[2:], 1)
+		wantSays(t, cli.ExitOK, append(to(nodes[2]), "status"), "c is standalone: b removed it from the ring")
+		fresh := to(node(t, "new"))
+		wantSays(t, cli.ExitOK, append(fresh, "status"), "new is standalone: it has not joined a cluster since it started")
+		wantSays(t, cli.ExitOK, append(fresh, "check"), "new is standalone: see clusterluck status for the reason")
+		wantSays(t, cli.ExitOK, append(fresh, "join", "shop"), "true")
+		wantSays(t, cli.ExitOK, append(fresh, "status"), `new is standalone in ring "shop": it has not joined a cluster`)
+		wantSays(t, cli.ExitNotFound, append(a, "why", "nobody"), `a has no record of node "nobody"`)
+		wantSays(t, cli.ExitOK, append(a, "events"), "c is no longer in the ring: removed by b")
+		out := wantSays(t, cli.ExitOK, append(a, "events", "-o", "ndjson"))
+		for line := range strings.Lines(out) {
+			var e clusterhttp.Event
+			if err := json.Unmarshal([]byte(line), &e); err != nil || e.Seq == 0 || e.Meaning == "" {
+				t.Errorf("%s is read as %+v, error %v", line, e, err)
+			}
+		}
+	})
 }
 
 // When the reader of the output exits, as head does, the command must exit without waiting
@@ -262,9 +266,11 @@ func TestPlanTakesEffectOnCommit(t *testing.T) {
 }
 
 func TestOwnersFailsOnNodeThatLeft(t *testing.T) {
-	nodes := formRing(t, "a", "b")
-	if _, err := nodes[1].Leave(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	wantSays(t, cli.ExitFailed, append(to(nodes[1]), "owners", "k"), "no longer in the ring")
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b")
+		if _, err := nodes[1].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantSays(t, cli.ExitFailed, append(to(nodes[1]), "owners", "k"), "no longer in the ring")
+	})
 }

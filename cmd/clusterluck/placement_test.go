@@ -22,7 +22,7 @@ func TestRingbenchRebuildsRingFromMemberLists(t *testing.T) {
 	}
 	dir := t.TempDir()
 	ringbench, live := filepath.Join(dir, "ringbench.exe"), filepath.Join(dir, "live.json")
-	if out, err := exec.Command("go", "build", "-C", "../ringbench", "-o", ringbench, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", "../ringbench", "-buildvcs=false", "-ldflags=-s -w", "-o", ringbench, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for name, tt := range map[string]struct {

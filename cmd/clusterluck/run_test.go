@@ -22,7 +22,7 @@ const cookie = "clk1-3md22w3c52lxsvf3pwqfxnjp2viliabadezgl2gbx7gojttwnvha"
 func node(t *testing.T, id string, join ...string) *membership.Cluster {
 	t.Helper()
 	c, err := membership.Start(t.Context(), membership.Config{
-		ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: join, Profile: membership.Local,
+		ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: join, Profile: membership.Local, Network: loopback,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -38,28 +38,18 @@ func command(t *testing.T, stdin string, args ...string) (stdout, stderr string,
 	testenv.NewHome(t).Use(t)
 	var out, errs bytes.Buffer
 	e := &app.Env{
-		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Now: time.Now, Args: args,
+		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Now: time.Now, Args: args, Network: loopback,
 		Getenv: func(string) string { return "" },
 	}
 	code = execute(context.Background(), e)
 	return out.String(), errs.String(), code
 }
 
-// wantTimeout runs a command that is to reach its nodes, run out of time, and print says.
-// Handshakes count toward --timeout and are slow on a busy machine, so a command that fails
-// in another way is run again with more time.
+// wantTimeout runs a command that is to reach its nodes, run out of time, and print says. It needs
+// [simulate], because handshakes count toward --timeout and are slow on a busy machine.
 func wantTimeout(t *testing.T, args []string, says string) {
 	t.Helper()
-	for timeout := 500 * time.Millisecond; ; timeout *= 4 {
-		stdout, stderr, code := command(t, "", append(args, "--timeout", timeout.String())...)
-		if code == cli.ExitTimeout && strings.Contains(stdout+stderr, says) {
-			return
-		}
-		if code == cli.ExitOK || timeout > 30*time.Second {
-			t.Errorf("%v exits %d with a timeout of %v, want %d and %q:\n%s%s", args[6:], code, timeout, cli.ExitTimeout, says, stdout, stderr)
-			return
-		}
-	}
+	wantSays(t, cli.ExitTimeout, append(args, "--timeout", "500ms"), says)
 }
 
 // to returns the flags that connect to a node.

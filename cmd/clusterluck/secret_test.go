@@ -30,26 +30,28 @@ func secretFile(t *testing.T, text string) string {
 }
 
 func TestUnusableSecretFilesNameTheCause(t *testing.T) {
-	a := node(t, "a")
-	utf16 := strings.Join(strings.Split(comment+"\r\n", ""), "\x00") + "\x00"
-	for text, want := range map[string]string{
-		"\ufeff" + comment + "\r\n\r\n": "only comments",
-		"\ufeff\n":                      "is empty",
-		"\xff\xfe" + utf16:              "only comments",
-		"\xfe\xff\x00" + utf16:          "truncated UTF-16",
-		"\xff\xfe\x9c\x41\x07\x88":      "not ASCII", // random bytes
-	} {
-		path := secretFile(t, text)
-		for _, args := range [][]string{
-			{"serve", "-p", "0", "-a", cookie, "--http", "127.0.0.1:0", "--http-token-file", path},
-			append(to(a), "cookie", "rotate", path),
-			{"--cookie-file", path, "cookie", "derive", "--role", "admin"},
+	simulate(t, func(t *testing.T) {
+		a := node(t, "a")
+		utf16 := strings.Join(strings.Split(comment+"\r\n", ""), "\x00") + "\x00"
+		for text, want := range map[string]string{
+			"\ufeff" + comment + "\r\n\r\n": "only comments",
+			"\ufeff\n":                      "is empty",
+			"\xff\xfe" + utf16:              "only comments",
+			"\xfe\xff\x00" + utf16:          "truncated UTF-16",
+			"\xff\xfe\x9c\x41\x07\x88":      "not ASCII", // random bytes
 		} {
-			if _, stderr, code := command(t, "", args...); code != cli.ExitUsage || !strings.Contains(stderr, want) {
-				t.Errorf("%q: %q exits %d and prints %q, want %q", text, args, code, stderr, want)
+			path := secretFile(t, text)
+			for _, args := range [][]string{
+				{"serve", "-p", "0", "-a", cookie, "--http", "127.0.0.1:0", "--http-token-file", path},
+				append(to(a), "cookie", "rotate", path),
+				{"--cookie-file", path, "cookie", "derive", "--role", "admin"},
+			} {
+				if _, stderr, code := command(t, "", args...); code != cli.ExitUsage || !strings.Contains(stderr, want) {
+					t.Errorf("%q: %q exits %d and prints %q, want %q", text, args, code, stderr, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // dialFunc is a network that only dials.

@@ -29,7 +29,7 @@ func (h home) says(code int, want string, args ...string) string {
 	h.Use(h.t)
 	var out strings.Builder
 	e := &app.Env{
-		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Args: args,
+		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Args: args, Network: loopback,
 		Getenv: func(name string) string { return h.env[name] },
 	}
 	if got := execute(h.t.Context(), e); got != code || !strings.Contains(out.String(), want) {
@@ -157,63 +157,67 @@ func TestCookieNewAndDerive(t *testing.T) {
 
 // The running members switch to a new cookie, and then reject the old one.
 func TestCookiesAreRotated(t *testing.T) {
-	next := transport.NewCookie()
-	nodes := formRing(t, "a", "b")
-	h := home{t, testenv.NewHome(t), nil}
-	file := filepath.Join(h.Config, "next")
-	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	a := to(nodes[0])
-	rotate := append(a, "cookie", "rotate", file, "--yes")
-	h.says(cli.ExitNotFound, "no member has cookie", rotate...)
-	give := func(c *membership.Cluster) {
-		if err := c.SetCookies(t.Context(), cookie, next); err != nil {
+	simulate(t, func(t *testing.T) {
+		next := transport.NewCookie()
+		nodes := formRing(t, "a", "b")
+		h := home{t, testenv.NewHome(t), nil}
+		file := filepath.Join(h.Config, "next")
+		if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
 			t.Fatal(err)
 		}
-	}
-	give(nodes[0])
-	h.says(cli.ExitDegraded, "is not accepted by b yet", rotate...)
-	give(nodes[1])
-	h.says(cli.ExitUsage, "add --yes", append(a, "cookie", "rotate", file)...)
-	h.says(cli.ExitOK, "is retired", rotate...)
-	h.says(cli.ExitRefused, "cookie", append(a, "status")...)
-	look := append(a[:4:4], "--cookie-file", file)
-	h.says(cli.ExitOK, "all 2 members agree", append(look, "status")...)
-	h.says(cli.ExitOK, "dropped", append(look, "cookie", "rotate")...)
-	h.says(cli.ExitOK, "is retired", append(look, "cookie", "rotate", file, "--yes")...)
-	e := &app.Env{
-		Stdin: strings.NewReader(""), Stdout: new(strings.Builder), Stderr: io.Discard, Now: time.Now, Getenv: func(string) string { return "" },
-		Args: append(look, "cookie", "rotate", file, "--yes", "-o", "json"),
-	}
-	if code := execute(t.Context(), e); code != cli.ExitOK || !json.Valid([]byte(fmt.Sprint(e.Stdout))) {
-		t.Errorf("rotate -o json exits %d and prints\n%s", code, e.Stdout)
-	}
+		a := to(nodes[0])
+		rotate := append(a, "cookie", "rotate", file, "--yes")
+		h.says(cli.ExitNotFound, "no member has cookie", rotate...)
+		give := func(c *membership.Cluster) {
+			if err := c.SetCookies(t.Context(), cookie, next); err != nil {
+				t.Fatal(err)
+			}
+		}
+		give(nodes[0])
+		h.says(cli.ExitDegraded, "is not accepted by b yet", rotate...)
+		give(nodes[1])
+		h.says(cli.ExitUsage, "add --yes", append(a, "cookie", "rotate", file)...)
+		h.says(cli.ExitOK, "is retired", rotate...)
+		h.says(cli.ExitRefused, "cookie", append(a, "status")...)
+		look := append(a[:4:4], "--cookie-file", file)
+		h.says(cli.ExitOK, "all 2 members agree", append(look, "status")...)
+		h.says(cli.ExitOK, "dropped", append(look, "cookie", "rotate")...)
+		h.says(cli.ExitOK, "is retired", append(look, "cookie", "rotate", file, "--yes")...)
+		e := &app.Env{
+			Stdin: strings.NewReader(""), Stdout: new(strings.Builder), Stderr: io.Discard, Now: time.Now, Network: loopback, Getenv: func(string) string { return "" },
+			Args: append(look, "cookie", "rotate", file, "--yes", "-o", "json"),
+		}
+		if code := execute(t.Context(), e); code != cli.ExitOK || !json.Valid([]byte(fmt.Sprint(e.Stdout))) {
+			t.Errorf("rotate -o json exits %d and prints\n%s", code, e.Stdout)
+		}
+	})
 }
 
 // An operator who reruns rotate may be using a cookie that the members have since dropped.
 func TestInterruptedRotationExplainsHowToResume(t *testing.T) {
-	next := transport.NewCookie()
-	nodes := formRing(t, "a", "b")
-	for _, c := range nodes {
-		if err := c.SetCookies(t.Context(), cookie, next); err != nil {
+	simulate(t, func(t *testing.T) {
+		next := transport.NewCookie()
+		nodes := formRing(t, "a", "b")
+		for _, c := range nodes {
+			if err := c.SetCookies(t.Context(), cookie, next); err != nil {
+				t.Fatal(err)
+			}
+		}
+		id, err := transport.CookieID(next)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	id, err := transport.CookieID(next)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := home{t, testenv.NewHome(t), nil}
-	a := to(nodes[0])
-	h.says(cli.ExitOK, "accepted", append(a, "cookie", "rotate")...)
-	if err := (membership.Operator{Kernel: nodes[0].Kernel(), Node: "a"}).RotateCookie(t.Context(), id, membership.CookieUsed); err != nil {
-		t.Fatal(err)
-	}
-	if err := nodes[1].SetCookies(t.Context(), cookie); err != nil {
-		t.Fatal(err)
-	}
-	wantTimeout(t, append(a, "cookie", "rotate", id, "--yes"), "run the command again with the new cookie in --cookie-file")
+		h := home{t, testenv.NewHome(t), nil}
+		a := to(nodes[0])
+		h.says(cli.ExitOK, "accepted", append(a, "cookie", "rotate")...)
+		if err := (membership.Operator{Kernel: nodes[0].Kernel(), Node: "a"}).RotateCookie(t.Context(), id, membership.CookieUsed); err != nil {
+			t.Fatal(err)
+		}
+		if err := nodes[1].SetCookies(t.Context(), cookie); err != nil {
+			t.Fatal(err)
+		}
+		wantTimeout(t, append(a, "cookie", "rotate", id, "--yes"), "run the command again with the new cookie in --cookie-file")
+	})
 }
 
 func TestUnknownVariableIsReportedOnce(t *testing.T) {

@@ -29,12 +29,14 @@ func (s *screen) Write(p []byte) (int, error) {
 }
 
 func TestTopRefreshesOnTerminal(t *testing.T) {
-	a := formRing(t, "a", "b")[0]
-	ctx, cancel := context.WithCancel(t.Context())
-	s := &screen{pages: 3, full: cancel}
-	e := &app.Env{Stdin: strings.NewReader(""), Stdout: s, Stderr: io.Discard, Now: time.Now, Getenv: func(string) string { return "" }}
-	e.Args = append(to(a), "top", "--interval", "100ms")
-	if code := execute(ctx, e); code != cli.ExitInterrupted || strings.Count(s.String(), "SERVER") != 3 {
-		t.Errorf("top exits %d after\n%q", code, s)
-	}
+	simulate(t, func(t *testing.T) {
+		a := formRing(t, "a", "b")[0]
+		ctx, cancel := context.WithCancel(t.Context())
+		s := &screen{pages: 3, full: cancel}
+		e := &app.Env{Stdin: strings.NewReader(""), Stdout: s, Stderr: io.Discard, Now: time.Now, Network: loopback, Getenv: func(string) string { return "" }}
+		e.Args = append(to(a), "top", "--interval", "100ms")
+		if code := execute(ctx, e); code != cli.ExitInterrupted || strings.Count(s.String(), "SERVER") != 3 {
+			t.Errorf("top exits %d after\n%q", code, s)
+		}
+	})
 }

@@ -98,23 +98,25 @@ func TestVerbOutputFormats(t *testing.T) {
 // The examples in the help must run unchanged, in order. The one for leave runs last, since
 // it ends the ring.
 func TestVerbExamplesRun(t *testing.T) {
-	a := node(t, "ams-1")
-	codes := map[string]int{"meet": cli.ExitUnreachable} // nothing listens at that address
-	e := new(app.Env)
-	var examples []string
-	for _, verb := range append(ring.NewReadCommands(e), ring.NewChangeCommands(e)...) {
-		if verb.Name() != "leave" {
-			examples = append(examples, strings.ReplaceAll(verb.Example, "  clusterluck ", ""))
+	simulate(t, func(t *testing.T) {
+		a := node(t, "ams-1")
+		codes := map[string]int{"meet": cli.ExitUnreachable} // nothing listens at that address
+		e := new(app.Env)
+		var examples []string
+		for _, verb := range append(ring.NewReadCommands(e), ring.NewChangeCommands(e)...) {
+			if verb.Name() != "leave" {
+				examples = append(examples, strings.ReplaceAll(verb.Example, "  clusterluck ", ""))
+			}
 		}
-	}
-	for _, example := range append(examples, "leave") {
-		name, _, _ := strings.Cut(example, " ")
-		stdout, stderr, code := command(t, "", append(to(a), strings.Fields(example)...)...)
-		if code != codes[name] || stdout == "" {
-			t.Errorf("clusterluck %s exits %d and prints %q and %q", example, code, stdout, stderr)
+		for _, example := range append(examples, "leave") {
+			name, _, _ := strings.Cut(example, " ")
+			stdout, stderr, code := command(t, "", append(to(a), strings.Fields(example)...)...)
+			if code != codes[name] || stdout == "" {
+				t.Errorf("clusterluck %s exits %d and prints %q and %q", example, code, stdout, stderr)
+			}
 		}
-	}
-	if !a.Alone() {
-		t.Error("the node is still in a ring")
-	}
+		if !a.Alone() {
+			t.Error("the node is still in a ring")
+		}
+	})
 }
