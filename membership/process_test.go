@@ -32,7 +32,8 @@ const (
 
 func TestMain(m *testing.M) {
 	if os.Getenv(nodeEnv) == "" {
-		os.Exit(m.Run())
+		testenv.PreferOneCPU()
+		testenv.Main(m)
 	}
 	if err := runNode(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -20,7 +20,7 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 		t.Skip("builds the command and fills hundreds of megabytes; run with -long")
 	}
 	program := filepath.Join(t.TempDir(), "ringbench")
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	t.Chdir(t.TempDir())

@@ -19,7 +19,7 @@ func TestProcessesFollowTheGuide(t *testing.T) {
 		t.Skip("it builds the command, and starts processes")
 	}
 	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", dir, "../../cmd/clusterluck").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "../../cmd/clusterluck").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for name, test := range map[string]func(*fleet){"rename": renameUnderLoad, "stuck message": deliverStuckMessage} {

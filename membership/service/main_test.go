@@ -6,4 +6,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-func TestMain(m *testing.M) { testenv.Main(m) }
+func TestMain(m *testing.M) {
+	testenv.PreferOneCPU()
+	testenv.Main(m)
+}
