@@ -199,8 +199,8 @@ func (a Admin) RetryAll(ctx context.Context, kind string) (int, error) {
 // DropMessages deletes the undelivered messages to a key, and counts them. It stops the key's entity
 // meanwhile, as [Admin.Set] does, and so ends a chain in which each message sends the next to the same
 // key. The key keeps its state and its alarm. In memory mode, only the messages that the kind itself
-// has sent are dropped. After a success, none of the messages starts. If a host did not answer, or a replica
-// that cannot be reached has leased a row of the key, the error wraps [ErrIncomplete].
+// has sent are dropped. After a success, none of the messages starts. Among replicas that cannot reach each other,
+// that takes a second. If a host did not answer, the error wraps [ErrIncomplete].
 func (a Admin) DropMessages(ctx context.Context, kind, key string) (int, error) {
 	r, err := a.do(ctx, admin.DropMessagesEvent, admin.Request{Kind: kind, Key: []byte(key)})
 	return r.Count, err

@@ -160,14 +160,32 @@ func TestCallThatTimesOutBehindAHoldNamesIt(t *testing.T) {
 	})
 }
 
-func TestEraseReportsAHolderThatItCannotReach(t *testing.T) {
+// Each replica but the operator's is busy with a long call of the key, behind which the leased message waits.
+func TestErasedMessageDoesNotStartAtASeparatedReplica(t *testing.T) {
 	withSeparated(t, func(t *testing.T, b *bank) {
-		operator := b.operator(b.startLongJob().ID())
-		if _, err := operator.Erase(b.within(time.Minute), "account", "k"); !errors.Is(err, entity.ErrIncomplete) {
-			t.Errorf("got error %v, want ErrIncomplete", err)
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		b.scripts.Store(script("long"), func(context.Context, *accountTx) ([]byte, error) {
+			elapse(4 * time.Second)
+			return nil, nil
+		})
+		b.hosts["n1"].Close()
+		for _, id := range []string{"n2", "n3"} {
+			go runScript.Call(b.within(time.Minute), b.Node(id), "k", "long")
 		}
-		if found, err := operator.Erase(b.within(time.Minute), "account", "k"); found || err != nil {
-			t.Errorf("the repeated Erase = %t, %v, want nothing left", found, err)
+		elapse(100 * time.Millisecond)
+		b.enqueueEach(1, "k")
+		elapse(time.Second)
+		b.start(b.Node("n1"))
+		if b.leasedRows() != 1 {
+			t.Fatal("the message has no lease")
+		}
+		if found, err := b.operator("n1").Erase(b.within(time.Minute), "account", "k"); !found || err != nil {
+			t.Errorf("Erase = %t, %v, want true", found, err)
+		}
+		elapse(time.Minute)
+		if runs := j.all(); len(runs) > 0 {
+			t.Errorf("the erased message has started: %v", runs)
 		}
 	})
 }

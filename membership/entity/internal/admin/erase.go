@@ -1,13 +1,10 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"errors"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -36,13 +33,10 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		return 0, err
 	}
 	h.preemptElsewhere(key)
-	var incomplete error // the messages are deleted, so the state must go too
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
 		// The messages go first, or after a failure they could create the key again.
 		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
-		if errors.Is(err, protocol.ErrIncomplete) {
-			incomplete = err
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		record, err := h.States.committed(ctx, key, "")
@@ -63,7 +57,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	if err == nil {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}
-	return count, cmp.Or(err, incomplete)
+	return count, err
 }
 
 // noDocument returns the write that deletes a key's document, even if only another release has a Kind.Document.

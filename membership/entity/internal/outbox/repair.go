@@ -2,10 +2,8 @@ package outbox
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -93,10 +91,9 @@ func (o *Store) DropMessages(ctx context.Context, kind, key string, owner bool) 
 	if !owner {
 		return 0, nil
 	}
-	held := o.HeldOutOfReach(ctx, key) // before the deletion, which removes the lease too
 	count, err := o.client.DropMessages(ctx, o.Kind, key)
-	if err == nil && held && count > 0 {
-		err = fmt.Errorf("%w: the messages are deleted, but an unreachable replica has leased a row of the key, and may still start its handler", protocol.ErrIncomplete)
+	if err != nil || count == 0 {
+		return count, err
 	}
-	return count, err
+	return count, o.AwaitDrop(ctx)
 }

@@ -25,6 +25,14 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 		return !s.drops.deleted(inv.Message)
 	}
 	r := s.records[inv.Record]
+	if r != nil && r.needsProof() {
+		s.mu.Unlock()
+		dropped := s.droppedOutOfReach(r)
+		s.mu.Lock()
+		if dropped || r.lane == nil { // it may have been released meanwhile
+			return false
+		}
+	}
 	if r == nil || r.started() || s.drops.since(&r.Message, r.added) {
 		return false
 	}
