@@ -14,6 +14,7 @@ import (
 
 const (
 	spinUp      = 200 * time.Millisecond // time spent running the reference to find its best speed
+	roughTime   = 10 * time.Millisecond  // time per configuration below which a run is only a trial
 	garbageMax  = 32 << 20               // allocated bytes after which to collect
 	warmTries   = 3
 	pool        = 2 * garbageMax // memory that is mapped before a pass
@@ -64,7 +65,11 @@ func (t *timer) time(ctx context.Context, out *Measured) error {
 	defer runtime.UnlockOSThread()
 	// The collector runs between visits, and between batches only if garbage piles up.
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	for start := time.Now(); time.Since(start) < spinUp; {
+	warmUp := spinUp
+	if t.rough() {
+		warmUp = t.pace.time
+	}
+	for start := time.Now(); time.Since(start) < warmUp; {
 		t.reference.run()
 	}
 	if err := t.measure(ctx); err != nil {
@@ -83,6 +88,10 @@ func (t *timer) time(ctx context.Context, out *Measured) error {
 	}
 	return nil
 }
+
+// rough reports whether the configured time is too short for an accurate result. Such a run skips
+// the preparations that would take many times as long as its measurements.
+func (t *timer) rough() bool { return t.pace.time < roughTime }
 
 // measure runs the configured passes, and then extra passes for disturbed rows
 // until none remain or patience runs out. On a very busy machine, it may stop after
@@ -168,13 +177,19 @@ func (t *timer) reopen() bool {
 // them in random order.
 func (t *timer) pass(ctx context.Context) error {
 	debug.SetGCPercent(100)
-	debug.FreeOSMemory() // so that this pass does not reuse the memory of the last
+	if !t.rough() {
+		debug.FreeOSMemory() // so that this pass does not reuse the memory of the last
+	}
 	instances, err := t.instances()
 	if err != nil {
 		return err
 	}
 	t.rng.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
-	mapMemory()
+	if t.rough() {
+		runtime.GC()
+	} else {
+		mapMemory()
+	}
 	debug.SetGCPercent(-1)
 	t.collected = allocated()
 	visits, err := t.plan(instances)
