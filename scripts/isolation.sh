@@ -3,39 +3,31 @@
 # settings are invalid, so a test that reads one fails too.
 #
 #   scripts/isolation.sh COMMAND...    runs a command under this system's rule for the config directory
-#   scripts/isolation.sh               runs the short tests that could read it, under the rule of macOS
+#   scripts/isolation.sh               runs the commands' short tests under the rule of macOS
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. scripts/modules.sh
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
 # mac_overlay prints an overlay for the go command, in which the config directory depends on HOME alone.
 mac_overlay() {
-	local rule='os.Getenv("HOME")+"/Library/Application Support", error(nil)'
+	local rule='func() (string, error) { h, err := os.UserHomeDir(); return h + "/Library/Application Support", err }()'
 	local file copy separator=
 	echo '{"Replace": {'
 	for file in $(git grep -lF --untracked 'os.UserConfigDir()' '*.go'); do
 		copy=$tmp/${file//\//_}
-		sed "s|os\.UserConfigDir()|func() (string, error) { return $rule }()|g" "$file" >"$copy"
+		sed "s|os\.UserConfigDir()|$rule|g" "$file" >"$copy"
 		echo "$separator\"$PWD/$file\": \"$copy\""
 		separator=,
 	done
 	echo '}}'
 }
 
-# readers lists the packages whose tests link code that finds the config directory.
-readers() {
-	go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}} ' work |
-		grep -E "^$root/cmd/ringbench\.test |^[^ ]*\.test .* $root/membership/nodeconf " | sed 's/\.test .*//'
-}
-
 if [ $# = 0 ]; then
 	mac_overlay >"$tmp/overlay"
-	packages=$(readers)
-	# shellcheck disable=SC2086 # one word per package
-	set -- go test -short -vet=off -ldflags='-s -w' -overlay "$tmp/overlay" ./internal/testenv $packages
+	# The other packages isolate their tests in the same way, which internal/tidy checks.
+	set -- go test -short -vet=off -ldflags='-s -w' -overlay "$tmp/overlay" ./internal/testenv ./cmd/clusterluck ./cmd/ringbench
 fi
 
 home=$tmp/home
