@@ -342,3 +342,12 @@ func TestQuietIsNearTheBest(t *testing.T) {
 		t.Errorf("20 runs were noted as %d, best %v of %v", len(all), best, all)
 	}
 }
+
+// The other tests measure for so short a time that the timer skips its preparations.
+func TestRunWithFullPreparation(t *testing.T) {
+	c := config(t, "jump", keystest.Generate(t, "seq:n=1000"), measure.Lookup)
+	c.Time = 10 * time.Millisecond
+	if r := value(t, run(t, c), "jump", "lookup"); r.Value <= 0 || !r.Timed() {
+		t.Errorf("got the row %+v, want a measured time", r)
+	}
+}
