@@ -138,7 +138,7 @@ var packageRules = []packageRule{
 	{
 		dir:     "membership/entity",
 		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/internal/roster", "membership/entity/internal/..."},
-		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest", "membership/internal/longwork"},
+		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest", "membership/internal/longwork", "membership/service"},
 	},
 	entityPart("admin", "outbox", "outbox/queue", "outbox/policy", "pause", "commit", "table", "route", "dedup", "store", "hotkeys", "flow", "protocol"),
 	entityPart("pause", "route", "store", "protocol"),

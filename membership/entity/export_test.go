@@ -5,3 +5,6 @@ func (h *Host) DrainsKept() int { return h.table.DrainsKept() }
 
 // MessagesInMemory returns the number of messages that a crash of the host would lose.
 func (h *Host) MessagesInMemory() int { return h.forwarder.Undelivered() }
+
+// Queued reports whether the transaction is that of a message or an alarm.
+func (tx *Tx[S]) Queued() bool { return tx.t.delivery != nil }

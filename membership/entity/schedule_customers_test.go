@@ -79,11 +79,11 @@ func (s *schedule) startCustomers(ctx context.Context, n *scheduleNode, release 
 	}
 	k := commonRelease(s.billing, n, func(c *customerV2) *customerBilling { return &c.Billing })
 	k.Handlers = append(k.Handlers,
-		entity.Handle(setLateFee, func(_ context.Context, tx *entity.Tx[customerV2], b bill) (receipt, error) {
+		counted(s.runs, setLateFee, func(_ context.Context, tx *entity.Tx[customerV2], b bill) (receipt, error) {
 			tx.State.LateFee = b
 			return s.receiptFor(b), nil
 		}),
-		entity.Alarm(func(c *customerV2) time.Time { return c.LateFee.Due }, func(ctx context.Context, tx *entity.Tx[customerV2]) error {
+		countedAlarm(s.runs, customerKind, func(c *customerV2) time.Time { return c.LateFee.Due }, func(ctx context.Context, tx *entity.Tx[customerV2]) error {
 			fee := tx.State.LateFee
 			tx.State.LateFee = bill{}
 			return s.billing.pay(ctx, n, tx, &tx.State.Billing, fee)
@@ -99,10 +99,10 @@ func commonRelease[S any](m *billingModel, n *scheduleNode, of func(*S) *custome
 		MaxDeliveries: customerSlots, MaxRate: m.rate, MaxAttempts: customerAttempts,
 		Document: func(state *S) any { return of(state).document() },
 		Handlers: []entity.Handler[S]{
-			entity.Handle(payInvoice, func(ctx context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
+			counted(m.s.runs, payInvoice, func(ctx context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				return m.s.receiptFor(b), m.pay(ctx, n, tx, of(tx.State), b)
 			}),
-			entity.Handle(relayInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
+			counted(m.s.runs, relayInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				// Only for the keys of the load: a drop or an erasure would not reach the message to the job.
 				if b.Invoice%2 == 0 && strings.HasPrefix(b.Key, "c") {
 					forwardInvoice.Send(tx, fmt.Sprint("job", b.Invoice/8), b)
@@ -111,16 +111,16 @@ func commonRelease[S any](m *billingModel, n *scheduleNode, of func(*S) *custome
 				}
 				return m.s.receiptFor(bill{Invoice: b.Invoice}), nil
 			}),
-			entity.Handle(forwardInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
+			counted(m.s.runs, forwardInvoice, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				m.s.count("stateless-jobs")
 				payInvoice.SendAt(tx, b.Key, b, b.Due)
 				return receipt{}, nil
 			}),
-			entity.Handle(setRenewal, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
+			counted(m.s.runs, setRenewal, func(_ context.Context, tx *entity.Tx[S], b bill) (receipt, error) {
 				of(tx.State).Renewal = b
 				return m.s.receiptFor(b), nil
 			}),
-			entity.Alarm(func(state *S) time.Time { return of(state).Renewal.Due }, func(_ context.Context, tx *entity.Tx[S]) error {
+			countedAlarm(m.s.runs, customerKind, func(state *S) time.Time { return of(state).Renewal.Due }, func(_ context.Context, tx *entity.Tx[S]) error {
 				payInvoice.Send(tx, tx.Key(), of(tx.State).Renewal)
 				of(tx.State).Renewal = bill{}
 				return nil

@@ -91,8 +91,8 @@ func (s *schedule) jobKind(host string, store entity.Store) entity.Kind[int] {
 		Name: "job", Store: store,
 		MaxDeliveries: s.jobs.limit, MaxRate: s.jobs.rate, Timeout: 2 * longWork,
 		Handlers: []entity.Handler[int]{
-			entity.Handle(startJobs, s.sendJobs),
-			entity.Handle(runJob, run),
+			counted(s.runs, startJobs, s.sendJobs),
+			counted(s.runs, runJob, run),
 			entity.HandleView(readJob, func(_ context.Context, commits *int, _ struct{}) (int, error) { return *commits, nil }),
 		},
 	}

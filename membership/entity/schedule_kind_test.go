@@ -85,8 +85,11 @@ func (s *schedule) kindOf(n *scheduleNode) entity.Kind[scheduleState] {
 	}
 	if s.model != methodModel {
 		kind.Init = func(_ context.Context, e *entity.Entity[scheduleState]) error {
-			entity.Update(e, "add", func(_ context.Context, st *scheduleState, r scheduleRequest) (scheduleCounter, error) {
+			entity.Update(e, "add", func(ctx context.Context, st *scheduleState, r scheduleRequest) (scheduleCounter, error) {
 				s.ranOnce(r.call())
+				run := &handlerRun{host: host}
+				s.runs.begin(entityName{kind.Name, e.Key()}, run)
+				defer s.runs.end(ctx, run, nil)
 				return s.increment(host, st, r)
 			})
 			return nil
@@ -100,7 +103,7 @@ func (s *schedule) kindOf(n *scheduleNode) entity.Kind[scheduleState] {
 
 func (s *schedule) handlers(host string) []entity.Handler[scheduleState] {
 	return []entity.Handler[scheduleState]{
-		entity.Handle(addToCounter, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
+		counted(s.runs, addToCounter, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
 			s.ran(r.call(), tx.ID())
 			sendTo(tx, r, r.message())
 			if r.Alarm > 0 {
@@ -110,14 +113,14 @@ func (s *schedule) handlers(host string) []entity.Handler[scheduleState] {
 			}
 			return s.increment(host, tx.State, r)
 		}),
-		entity.Handle(deleteCounter, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
+		counted(s.runs, deleteCounter, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
 			s.ran(r.call(), tx.ID())
 			sendTo(tx, r, r.message())
 			last := tx.State.Counter
 			tx.Delete()
 			return last, nil
 		}),
-		entity.Handle(notifyCounter, func(_ context.Context, tx *scheduleTx, m scheduleMessage) (struct{}, error) {
+		counted(s.runs, notifyCounter, func(_ context.Context, tx *scheduleTx, m scheduleMessage) (struct{}, error) {
 			s.ran(m.Name, tx.ID())
 			if tx.Key() == backlogKey {
 				s.count("backlog-runs")
@@ -129,8 +132,8 @@ func (s *schedule) handlers(host string) []entity.Handler[scheduleState] {
 		entity.HandleView(readCounter, func(_ context.Context, st *scheduleState, _ struct{}) (int, error) {
 			return st.Counter.N, nil
 		}),
-		entity.Alarm(nextAlarm, s.runAlarms),
-		entity.Alarm(nextTick, s.tick),
+		countedAlarm(s.runs, s.kind.Name, nextAlarm, s.runAlarms),
+		countedAlarm(s.runs, s.kind.Name, nextTick, s.tick),
 	}
 }
 

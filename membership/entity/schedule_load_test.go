@@ -69,7 +69,7 @@ func (s *schedule) repeat(goroutines int, seed uint64, step func(r *rand.Rand, n
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
 	pause := 60
-	if s.faulty { // these schedules last longer
+	if s.faulty || s.hasLongJob { // these schedules last longer
 		pause = 300
 	}
 	for i := range goroutines {

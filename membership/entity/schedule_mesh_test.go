@@ -36,6 +36,9 @@ func TestSchedulesAcrossTheMeshLimit(t *testing.T) {
 				s := newSchedule(t, seed, v)
 				s.mesh = &meshSwing{s: s}
 				s.hasLongJob = false // hours of a large cluster are too costly
+				if !testenv.Long() {
+					s.billing = nil // so are the minutes of its rollback and its restore
+				}
 				defer s.mesh.openWork()()
 				s.run()
 			})

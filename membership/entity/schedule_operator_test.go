@@ -113,6 +113,9 @@ func (m *billingModel) drop(ctx context.Context, a entity.Admin, r *rand.Rand) e
 		return err
 	}
 	m.update(func() { inv.optional = true })
+	if inv.webhook { // a drop that fails can still take effect
+		defer m.s.runs.excuseOnly(causeDrop, entityName{customerKind, inv.Key})(time.Second)
+	}
 	calm := m.s.watchOutages()
 	found, err := a.Drop(ctx, customerKind, id)
 	if found && err == nil && calm() && !inv.webhook { // a webhook has a second message

@@ -38,18 +38,18 @@ func backlogMessage(i int) string { return fmt.Sprint("backlog message ", i) }
 
 func (s *schedule) progressHandlers() []entity.Handler[scheduleState] {
 	return []entity.Handler[scheduleState]{
-		entity.Handle(sendBacklog, func(_ context.Context, tx *scheduleTx, _ scheduleRequest) (scheduleCounter, error) {
+		counted(s.runs, sendBacklog, func(_ context.Context, tx *scheduleTx, _ scheduleRequest) (scheduleCounter, error) {
 			due := time.Now().Add(backlogLen * s.backlogPace()) // messages are unordered, so any may be the last
 			for i := range backlogLen {
 				notifyCounter.Send(tx, backlogKey, scheduleMessage{Name: backlogMessage(i), Work: backlogWork, Sent: due})
 			}
 			return scheduleCounter{}, nil
 		}),
-		entity.Handle(sendSlow, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
+		counted(s.runs, sendSlow, func(_ context.Context, tx *scheduleTx, r scheduleRequest) (scheduleCounter, error) {
 			runSlow.Send(tx, slowKey, scheduleMessage{Name: r.message(), Work: slowWork, Sent: time.Now()})
 			return scheduleCounter{}, nil
 		}),
-		entity.Handle(runSlow, func(ctx context.Context, tx *scheduleTx, m scheduleMessage) (struct{}, error) {
+		counted(s.runs, runSlow, func(ctx context.Context, tx *scheduleTx, m scheduleMessage) (struct{}, error) {
 			s.ran(m.Name, tx.ID())
 			s.count("slow-runs")
 			tx.State.Effects = append(tx.State.Effects, effect{m.Name, time.Since(m.Sent)})
@@ -61,14 +61,14 @@ func (s *schedule) progressHandlers() []entity.Handler[scheduleState] {
 				return struct{}{}, ctx.Err()
 			}
 		}),
-		entity.Handle(armFailing, func(_ context.Context, tx *scheduleTx, _ scheduleRequest) (scheduleCounter, error) {
+		counted(s.runs, armFailing, func(_ context.Context, tx *scheduleTx, _ scheduleRequest) (scheduleCounter, error) {
 			if tx.State.Failing.IsZero() {
 				tx.State.Failing = time.Now()
 			}
 			tx.State.Counter.N++ // every call is a write
 			return scheduleCounter{}, nil
 		}),
-		entity.Alarm(func(st *scheduleState) time.Time { return st.Failing }, func(_ context.Context, tx *scheduleTx) error {
+		countedAlarm(s.runs, s.kind.Name, func(st *scheduleState) time.Time { return st.Failing }, func(_ context.Context, tx *scheduleTx) error {
 			s.count("failed-alarms")
 			if id := tx.ID(); s.firstID("the failing alarm", id) != id {
 				s.errorf("the failing alarm changed its ID to %s", id)

@@ -140,6 +140,7 @@ func (m *billingModel) restore(b backup) {
 	}
 	m.stopHosts(s.idleHosts())
 	s.logf("restore")
+	s.runs.excuse(causeRestore)(0)
 	for i, r := range b.rows.Records {
 		b.rows.Records[i].Version = max(r.Version, uint64(time.Now().UnixMicro()))
 	}

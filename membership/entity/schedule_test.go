@@ -40,6 +40,7 @@ const (
 	scheduleMaxHosts = 5                 // above which no host joins
 	scheduleTimeout  = 3 * time.Minute   // of a call or a change, in fake time
 	scheduleOutage   = 12 * time.Second  // the longest pause or partition, which is below the failover delay
+	faultAftermath   = 5 * time.Second   // in which commits still fail, and a hung handler is killed
 	hang             = time.Duration(-1) // as the work of a call, makes its handler block until the test ends
 )
 
@@ -104,6 +105,8 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // two releases, while an operator pauses, drops, retries, rewrites and erases. Such a schedule ends with a
 // rollback of all hosts and a restore. No invoice may be lost, or charged twice.
 //
+// Each message and alarm must run once, unless [runLedger] finds a cause for another run.
+//
 // Every third schedule also has pauses, partitions and hung handlers, and with a store, crashes
 // and failed commits. [schedule.guarantees] lists the failures that each variant may show.
 //
@@ -111,8 +114,12 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // order in which goroutines run, so repeat a failed seed with -count.
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
-	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 && first == 1 {
-		first, last = 3, 7 // these have every model and mode, and faults, but no long job
+	if *scheduleSeed == 0 && *schedules == 0 && first == 1 {
+		if testing.Short() {
+			first, last = 3, 7 // these have every model and mode, and faults, but no long job
+		} else if !testenv.Long() {
+			first = 2 // seed 9 has the variant of seed 1
+		}
 	}
 	totals := make(map[string]int)
 	for seed := first; seed <= last; seed++ {
@@ -130,8 +137,13 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 			})
 		})
 	}
-	for _, name := range slices.Sorted(maps.Keys(totals)) {
-		t.Attr(name, strconv.Itoa(totals[name]))
+	reportCounts(t, totals)
+}
+
+// reportCounts makes the counts attributes of the test.
+func reportCounts(t *testing.T, counts map[string]int) {
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		t.Attr(name, strconv.Itoa(counts[name]))
 	}
 }
 
@@ -168,6 +180,7 @@ type schedule struct {
 	kind         entity.Kind[scheduleState] // of the hosts that start from now on, without handlers
 	store        *faultyStore               // unused in memory mode
 	path         queuePath
+	runs         *runLedger
 	pace         time.Duration // the longest pause between changes
 	seedRestarts bool          // the only seed is the first host
 	large        bool          // further members make the hosts settle through a coordinator
@@ -196,9 +209,10 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	const ms = time.Millisecond
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := &schedule{variant: v, t: t, rand: r, faulty: seed%3 == 0, large: seed%4 == 0, counts: map[string]int{}, history: newHistory()}
-	s.jobs, s.hasLongJob = newJobs(v, seed), seed%20 == 2 || seed%20 == 11
+	s.jobs = newJobs(v, seed)
+	s.hasLongJob = s.jobs != nil && (seed%20 == 2 || seed%20 == 11)
 	s.billing, s.release = newBilling(s, seed), 2
-	s.path = pathOf(t, seed)
+	s.path, s.runs = pathOf(t, seed), newRunLedger()
 	s.pace = []time.Duration{5 * ms, 100 * ms, 600 * ms}[r.IntN(3)]
 	s.kind = entity.Kind[scheduleState]{
 		Name:      "counter",
@@ -222,7 +236,7 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 			c.Dir = ""
 		}
 	}}.New(t, 1)
-	s.client, s.began = s.cluster.Node("n1"), time.Now()
+	s.client, s.began = s.cluster.Node("n1"), s.runs.began
 	s.cluster.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay})
 	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t, seeds %v", s.pace, s.kind.Idle, s.kind.MaxActive, delay, disks, seeds)
 	s.store = &faultyStore{Memory: storetest.NewMemory(), delay: []time.Duration{0, 2 * ms, 30 * ms}[r.IntN(3)]}
@@ -328,6 +342,7 @@ func (s *schedule) run() {
 	}
 	checkWatches()
 	s.billing.finish(last, snapshot)
+	s.update(func() { s.runs.check(s.t, s.counts) })
 }
 
 // rollOut replaces the hosts in memory mode with hosts that have the store. The drains can
@@ -420,6 +435,7 @@ func (s *schedule) join() *scheduleNode {
 
 func (s *schedule) newNode(c *membership.Cluster) *scheduleNode {
 	n := &scheduleNode{c: c, store: s.path.link(s.t, s.store, len(s.nodes)), stopLoad: func() {}}
+	s.runs.watch(n.store, c.ID)
 	s.update(func() { s.nodes = append(s.nodes, n) })
 	return n
 }
@@ -520,6 +536,7 @@ func (s *schedule) leave(n *scheduleNode) {
 // declared down. Other hosts change meanwhile. If all hosts have a store, commits fail too, and
 // the host may crash instead.
 func (s *schedule) fault(client caller) {
+	defer s.runs.excuse(causeFault)(faultAftermath)
 	key, byInit := fmt.Sprint("k", s.rand.IntN(scheduleKeys)), s.model.picksInit(s.rand)
 	s.changes.Go(func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)

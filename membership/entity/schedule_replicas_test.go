@@ -1,0 +1,406 @@
+package entity_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+const (
+	replicaChanges = 3 // random changes per schedule, before its rollout
+	maxReplicas    = 4 // except during a rollout
+	quietKeys      = 6 // keys that get only messages and alarms
+	busyKeys       = 3 // keys that also get calls
+
+	longestChore = 3 * time.Second
+	choreBacklog = 12 * time.Second // the work that waits for a key at the beginning
+
+	// A call waits for its key's running handler and for one more, and among separated replicas also for its turn.
+	replicaCallTimeout = 10 * time.Second
+
+	// noticeTime is the time in which a replica notices a separated one that has started.
+	noticeTime = 6 * time.Second
+)
+
+// A replicaShape is the network and the initial size of a service.
+type replicaShape struct {
+	network  string
+	replicas int
+}
+
+// replicaShapes lists the shape of each seed, modulo its length.
+var replicaShapes = [4]replicaShape{{"separated", 1}, {"connected", 3}, {"separated", 3}, {"connected", 1}}
+
+// The replicas of a service join, drain and are replaced, while their keys have backlogs, alarms and a stream
+// of new messages. Half of the services run on a platform whose replicas cannot reach each other. Nothing fails,
+// so each message and alarm must run once, and no call may fail or starve behind them.
+//
+// The manual states two limits, which [runLedger] recognizes: an update of a key that has just moved, and the
+// time in which a lone replica notices a separated one.
+func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
+	first, last := seedRange(testenv.Size[uint64](uint64(len(replicaShapes)), 200, 1000))
+	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 {
+		last = first + 1
+	}
+	totals := make(map[string]int)
+	for seed := first; seed <= last; seed++ {
+		shape := replicaShapes[seed%uint64(len(replicaShapes))]
+		t.Run(fmt.Sprintf("%s,replicas=%d,seed=%d", shape.network, shape.replicas, seed), func(t *testing.T) {
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("replay: go test ./membership/entity -run SchedulesWithoutFaults -schedule %d -count 20", seed)
+				}
+			})
+			synctest.Test(t, func(t *testing.T) {
+				s := newReplicaSchedule(t, seed, shape.network)
+				s.run(shape.replicas)
+				s.runs.check(t, totals)
+			})
+		})
+	}
+	reportCounts(t, totals)
+}
+
+var (
+	doChore      = entity.Method[chore, struct{}]{Kind: "chore", Name: "do"}
+	forwardChore = entity.Method[chore, struct{}]{Kind: "chore", Name: "forward"} // sends doChore
+	planChores   = entity.Method[[]chore, struct{}]{Kind: "chore", Name: "plan"}  // sets an alarm for each
+	touchChores  = entity.Method[struct{}, struct{}]{Kind: "chore", Name: "touch"}
+)
+
+// A chore is the work of a message or an alarm.
+type chore struct {
+	Number int
+	Key    string
+	Work   time.Duration
+	Due    time.Time // of an alarm
+}
+
+type choreList struct {
+	Done    []int   // the chores, once for each commit
+	Planned []chore // by due time
+	Touches int
+}
+
+// A replicaSchedule runs a service whose replicas find each other through their store.
+type replicaSchedule struct {
+	t       *testing.T
+	rand    *rand.Rand // only for the test's goroutine
+	network *transporttest.Network
+	store   *faultyStore
+	runs    *runLedger
+	started int            // replicas
+	load    sync.WaitGroup // the callers
+	drains  sync.WaitGroup
+
+	mu       sync.Mutex
+	serving  []*scheduledReplica // which the load balancer uses, oldest first
+	chores   int
+	work     map[string]time.Duration // of all chores, by key
+	provider provider
+	log      []string
+}
+
+type scheduledReplica struct {
+	*service.App
+	host  string
+	calls sync.WaitGroup // in flight
+}
+
+func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSchedule {
+	s := &replicaSchedule{
+		t: t, rand: rand.New(rand.NewPCG(seed, 4)), network: transporttest.New(seed),
+		store: newFaultyStore(), runs: newRunLedger(),
+		work:     make(map[string]time.Duration),
+		provider: provider{invoices: make(map[string]int), charges: make(map[int]int)},
+	}
+	s.runs.separated = network == "separated"
+	delay := []time.Duration{time.Millisecond, 10 * time.Millisecond}[s.rand.IntN(2)]
+	s.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay, Cut: s.runs.separated})
+	t.Cleanup(func() {
+		for _, r := range s.serving {
+			r.Close()
+		}
+		s.network.Close()
+		elapse(3 * time.Minute) // lets the timers of the replicas end
+		if t.Failed() {
+			t.Log(strings.Join(s.log, "\n"))
+		}
+	})
+	return s
+}
+
+func (s *replicaSchedule) run(replicas int) {
+	for range replicas {
+		s.join()
+	}
+	elapse(noticeTime)
+	keys := s.createKeys()
+	for _, key := range keys {
+		s.addBacklog(key)
+	}
+	ctx, stopLoad := context.WithCancel(s.t.Context())
+	defer stopLoad()
+	s.keepCalling(ctx, 400*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
+		_, err := touchChores.Call(ctx, node, keys[r.IntN(busyKeys)], struct{}{})
+		return err
+	})
+	s.keepCalling(ctx, 600*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
+		c := s.newChore(keys[r.IntN(len(keys))], time.Duration(r.IntN(500))*time.Millisecond)
+		_, err := forwardChore.Call(ctx, node, fmt.Sprint("sender", c.Number), c)
+		return err
+	})
+	for range replicaChanges {
+		s.pause()
+		s.change()
+	}
+	s.rollOut()
+	stopLoad()
+	s.load.Wait()
+	s.drains.Wait()
+	s.awaitEmptyQueue()
+	s.checkCommits()
+}
+
+// pause waits for a random time, during which the backlogs keep running.
+func (s *replicaSchedule) pause() { elapse(time.Duration(s.rand.IntN(3000)) * time.Millisecond) }
+
+// change starts or drains a replica. At least one always serves.
+func (s *replicaSchedule) change() {
+	n := len(s.replicas())
+	if n == 1 || n < maxReplicas && s.rand.IntN(2) == 0 {
+		s.join()
+	} else {
+		s.drain(s.replicas()[s.rand.IntN(n)])
+	}
+}
+
+// rollOut replaces all replicas, either one at a time or all at once.
+func (s *replicaSchedule) rollOut() {
+	old := s.replicas()
+	step := []int{1, len(old)}[s.rand.IntN(2)]
+	for batch := range slices.Chunk(old, step) {
+		for range batch {
+			s.join()
+		}
+		s.pause()
+		for _, r := range batch {
+			s.drain(r)
+		}
+		s.pause()
+	}
+}
+
+func (s *replicaSchedule) join() {
+	s.started++
+	r := &scheduledReplica{host: fmt.Sprint("h", s.started)}
+	if s.runs.separated && len(s.replicas()) == 1 {
+		defer s.runs.excuse(causeNewcomer)(noticeTime)
+	}
+	link := nativePath.link(s.t, s.store, s.started)
+	link.latency.Store(int64(time.Duration(1+s.rand.IntN(5)) * time.Millisecond))
+	var id atomic.Value
+	id.Store(r.host)
+	s.runs.watch(link, func() string { return id.Load().(string) })
+	app, err := service.Start(s.t.Context(), service.NewStore(func(context.Context) (entity.Store, error) { return link, nil }), service.Config{
+		Kinds:    []service.Kind{service.Host(s.kind(link))},
+		Node:     membership.Config{Addr: r.host + ":7022", Network: s.network.Host(r.host), Logger: slog.New(slog.DiscardHandler)},
+		OnListen: func(node *membership.Cluster, _ string) { id.Store(node.ID()) },
+	})
+	if err != nil {
+		s.t.Fatalf("%s: start: %v", r.host, err)
+	}
+	r.App = app
+	s.logf("%s has started as %s", r.host, app.Node().ID())
+	s.update(func() { s.serving = append(s.serving, r) })
+}
+
+// drain takes a replica out of the load balancer, and stops it in the background once its calls have ended.
+func (s *replicaSchedule) drain(r *scheduledReplica) {
+	s.update(func() {
+		s.serving = slices.DeleteFunc(s.serving, func(other *scheduledReplica) bool { return other == r })
+	})
+	s.drains.Go(func() {
+		r.calls.Wait()
+		s.logf("%s drains", r.host)
+		if err := r.Close(); err != nil {
+			s.t.Errorf("%s: drain: %v", r.host, err)
+		}
+		s.logf("%s has stopped", r.host)
+	})
+}
+
+func (s *replicaSchedule) kind(store entity.Store) entity.Kind[choreList] {
+	type choreTx = entity.Tx[choreList]
+	nextDue := func(list *choreList) time.Time {
+		if len(list.Planned) == 0 {
+			return time.Time{}
+		}
+		return list.Planned[0].Due
+	}
+	return entity.Kind[choreList]{Name: doChore.Kind, Store: store, Handlers: []entity.Handler[choreList]{
+		counted(s.runs, doChore, func(ctx context.Context, tx *choreTx, c chore) (struct{}, error) {
+			return struct{}{}, s.do(ctx, tx, c)
+		}),
+		counted(s.runs, forwardChore, func(_ context.Context, tx *choreTx, c chore) (struct{}, error) {
+			doChore.Send(tx, c.Key, c)
+			return struct{}{}, nil
+		}),
+		counted(s.runs, planChores, func(_ context.Context, tx *choreTx, chores []chore) (struct{}, error) {
+			tx.State.Planned = chores
+			return struct{}{}, nil
+		}),
+		counted(s.runs, touchChores, func(_ context.Context, tx *choreTx, _ struct{}) (struct{}, error) {
+			tx.State.Touches++
+			return struct{}{}, nil
+		}),
+		countedAlarm(s.runs, doChore.Kind, nextDue, func(ctx context.Context, tx *choreTx) error {
+			c := tx.State.Planned[0]
+			tx.State.Planned = tx.State.Planned[1:]
+			return s.do(ctx, tx, c)
+		}),
+	}}
+}
+
+// do is the handler of a chore. The provider checks that all of its runs have one ID, by which the ledger counts them.
+func (s *replicaSchedule) do(ctx context.Context, tx *entity.Tx[choreList], c chore) error {
+	s.update(func() {
+		if err := s.provider.charge(tx.ID(), c.Number); err != nil {
+			s.t.Errorf("chore %d: %v", c.Number, err)
+		}
+	})
+	tx.State.Done = append(tx.State.Done, c.Number)
+	return spend(ctx, c.Work)
+}
+
+func (s *replicaSchedule) newChore(key string, work time.Duration) (c chore) {
+	s.update(func() {
+		c = chore{Number: s.chores, Key: key, Work: work}
+		s.chores++
+		s.work[key] += work
+	})
+	return c
+}
+
+// createKeys gives each key a state and a series of alarms. It returns the keys, beginning with the busy ones.
+func (s *replicaSchedule) createKeys() (keys []string) {
+	for i := range busyKeys + quietKeys {
+		key := fmt.Sprint("quiet", i)
+		if i < busyKeys {
+			key = fmt.Sprint("busy", i)
+		}
+		keys = append(keys, key)
+		var alarms []chore
+		due := time.Now().Add(time.Second)
+		for range 4 {
+			c := s.newChore(key, time.Duration(s.rand.IntN(1500))*time.Millisecond)
+			due = due.Add(time.Duration(1+s.rand.IntN(8000)) * time.Millisecond)
+			c.Due = due
+			alarms = append(alarms, c)
+		}
+		if _, err := planChores.Call(s.t.Context(), s.replicas()[0].Node(), key, alarms); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	return keys
+}
+
+// addBacklog enqueues many short chores for a key, or a few long ones.
+func (s *replicaSchedule) addBacklog(key string) {
+	const maxLen = 40
+	work := []time.Duration{0, 300 * time.Millisecond, time.Second, longestChore}[s.rand.IntN(4)]
+	for i := time.Duration(0); i < maxLen && i*work < choreBacklog; i++ {
+		if err := doChore.Enqueue(s.t.Context(), s.store, key, s.newChore(key, work)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+// keepCalling starts calls through random replicas, at most the given time apart, until running ends.
+// Each call must succeed.
+func (s *replicaSchedule) keepCalling(running context.Context, gap time.Duration, call func(context.Context, *membership.Cluster, *rand.Rand) error) {
+	r := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
+	s.load.Go(func() {
+		for spend(running, time.Duration(1+r.Int64N(int64(gap)))) == nil {
+			var via *scheduledReplica
+			s.update(func() {
+				via = s.serving[r.IntN(len(s.serving))]
+				via.calls.Add(1)
+			})
+			choices := rand.New(rand.NewPCG(r.Uint64(), 0))
+			s.load.Go(func() {
+				defer via.calls.Done()
+				ctx, cancel := context.WithTimeout(s.t.Context(), replicaCallTimeout)
+				defer cancel()
+				if err := call(ctx, via.Node(), choices); err != nil {
+					s.t.Errorf("%v: a call through %s: %v", time.Since(s.runs.began), via.host, err)
+				}
+			})
+		}
+	})
+}
+
+// awaitEmptyQueue waits until all chores are done. A key may rest between its chores, but must not starve.
+func (s *replicaSchedule) awaitEmptyQueue() {
+	var longest time.Duration
+	for _, work := range s.work {
+		longest = max(longest, work)
+	}
+	limit := time.Minute + 2*longest
+	for len(allPages(s.t, s.store.ReadQueue)) > 0 {
+		if time.Since(s.runs.began) > limit {
+			s.t.Errorf("the queue still has rows after %v", time.Since(s.runs.began))
+			return
+		}
+		elapse(100 * time.Millisecond)
+	}
+}
+
+// checkCommits checks that each chore has committed once.
+func (s *replicaSchedule) checkCommits() {
+	commits := make([]int, s.chores)
+	for item, err := range s.kind(s.store).Scan(s.t.Context(), s.replicas()[0].Node()) {
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		for _, number := range item.State.Done {
+			commits[number]++
+		}
+	}
+	for number, n := range commits {
+		if n != 1 {
+			s.t.Errorf("chore %d has committed %d times, want once", number, n)
+		}
+	}
+}
+
+func (s *replicaSchedule) replicas() (serving []*scheduledReplica) {
+	s.update(func() { serving = slices.Clone(s.serving) })
+	return serving
+}
+
+func (s *replicaSchedule) update(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *replicaSchedule) logf(format string, args ...any) {
+	s.update(func() {
+		s.log = append(s.log, fmt.Sprintf("%v: %s", time.Since(s.runs.began), fmt.Sprintf(format, args...)))
+	})
+}
