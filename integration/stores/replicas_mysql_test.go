@@ -18,3 +18,8 @@ func TestMySQLReplicasNeedOnlyTheDatabase(t *testing.T) {
 		return staging.FormatDSN()
 	})
 }
+
+func TestMySQLJobsRunOnce(t *testing.T) {
+	t.Run("rollout", func(t *testing.T) { checkRolloutRunsJobsOnce(t, newMySQL(t).config().FormatDSN()) })
+	t.Run("separated", func(t *testing.T) { checkSeparatedReplicasRunJobsOnce(t, newMySQL(t).config().FormatDSN()) })
+}

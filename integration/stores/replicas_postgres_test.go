@@ -31,6 +31,11 @@ func TestPostgresReplicasNeedOnlyTheDatabase(t *testing.T) {
 	})
 }
 
+func TestPostgresJobsRunOnce(t *testing.T) {
+	t.Run("rollout", func(t *testing.T) { checkRolloutRunsJobsOnce(t, newServer(t).url()) })
+	t.Run("separated", func(t *testing.T) { checkSeparatedReplicasRunJobsOnce(t, newServer(t).url()) })
+}
+
 // BenchmarkPostgresReplicas compares durable calls between two nodes that trust each other through the
 // store with those between two that have a cookie. The pairs take turns, so noise affects both alike.
 func BenchmarkPostgresReplicas(b *testing.B) {

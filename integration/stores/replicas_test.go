@@ -30,7 +30,11 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-var replicaDatabase = flag.String("replica", "", "database of TestReplicaProcess")
+var (
+	replicaDatabase  = flag.String("replica", "", "database of TestReplicaProcess")
+	replicaProvider  = flag.String("provider", "", "URL of the provider, with which TestReplicaProcess also hosts orders")
+	replicaSeparated = flag.Bool("separated", false, "whether TestReplicaProcess cannot dial other replicas")
+)
 
 var (
 	ledgerAppend = entity.Method[int, struct{}]{Kind: "ledger", Name: "append"}
@@ -64,9 +68,14 @@ func storeAt(t testing.TB, database string) *service.Store {
 
 func startLedgers(t *testing.T, database string) *service.App {
 	store := storeAt(t, database)
-	app, err := service.Start(t.Context(), store, service.Config{
-		Node: membership.Config{Addr: "127.0.0.1:0"}, Kinds: []service.Kind{service.HostWithStore(ledgers, store)},
-	})
+	c := service.Config{Node: membership.Config{Addr: "127.0.0.1:0"}, Kinds: []service.Kind{service.HostWithStore(ledgers, store)}}
+	if *replicaProvider != "" {
+		c.Kinds = append(c.Kinds, service.HostWithStore(orders(*replicaProvider), store))
+	}
+	if *replicaSeparated {
+		c.Node.Network = closedNetwork{}
+	}
+	app, err := service.Start(t.Context(), store, c)
 	must(t, err)
 	return app
 }
@@ -116,6 +125,7 @@ func TestReplicaProcess(t *testing.T) {
 type platform struct {
 	*fleet
 	database string
+	args     []string // further flags of the replicas
 
 	turn     atomic.Int64
 	mu       sync.RWMutex // read-locked during each request
@@ -158,6 +168,7 @@ func (p *platform) launch(n int) {
 	var started []*proc.Process
 	for range n {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestReplicaProcess$", "-replica", p.database)
+		cmd.Args = append(cmd.Args, p.args...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		started = append(started, proc.New(p.T, cmd))
 	}

@@ -1,0 +1,269 @@
+//go:build (postgres || mysql) && linux
+
+package stores_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+const (
+	jobKeys, jobsPerKey = 10, 10
+	jobTime             = time.Second // that the provider takes
+
+	reminders     = 50_000 // keys with an alarm
+	reminderShare = 100    // one in so many of those alarms calls the provider
+
+	// reminderLead is the time from the start of the jobs until the alarms are due. It is shorter than the
+	// rest of any lease, so a read of the queue meets the alarms before the running rows.
+	reminderLead = 5 * time.Second
+)
+
+var (
+	chargeOrder = entity.Method[int, struct{}]{Kind: "order", Name: "charge"}
+	touchOrder  = entity.Method[struct{}, struct{}]{Kind: "order", Name: "touch"}
+)
+
+type order struct {
+	Updates int
+	Remind  time.Time
+	Calls   bool // its alarm calls the provider
+}
+
+// orders returns a kind whose messages and alarms call the provider at a URL.
+func orders(provider string) entity.Kind[order] {
+	request := func(ctx context.Context, tx *entity.Tx[order], job string) error {
+		query := url.Values{"job": {job}, "replica": {tx.Node().ID()}}
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, provider+"?"+query.Encode(), nil)
+		if err != nil {
+			return err
+		}
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return err
+		}
+		return resp.Body.Close()
+	}
+	return entity.Kind[order]{Name: chargeOrder.Kind, Handlers: []entity.Handler[order]{
+		entity.Handle(chargeOrder, func(ctx context.Context, tx *entity.Tx[order], n int) (struct{}, error) {
+			tx.State.Updates++
+			return struct{}{}, request(ctx, tx, fmt.Sprint("charge", n))
+		}),
+		entity.Handle(touchOrder, func(_ context.Context, tx *entity.Tx[order], _ struct{}) (struct{}, error) {
+			tx.State.Updates++
+			return struct{}{}, nil
+		}),
+		entity.Alarm(func(o *order) time.Time { return o.Remind }, func(ctx context.Context, tx *entity.Tx[order]) error {
+			tx.State.Remind = time.Time{}
+			if !tx.State.Calls {
+				return nil
+			}
+			return request(ctx, tx, tx.Key())
+		}),
+	}}
+}
+
+// Touch updates an order.
+func (l Ledger) Touch(key string, _ *bool) error {
+	_, err := touchOrder.Call(context.Background(), l.node, key, struct{}{})
+	return err
+}
+
+// Separated counts the registered replicas outside this one's ring.
+func (l Ledger) Separated(_ bool, n *int) error {
+	*n = len(l.node.Separated())
+	return nil
+}
+
+// A closedNetwork is that of a platform whose replicas cannot reach each other.
+type closedNetwork struct{}
+
+func (closedNetwork) Dial(context.Context, string) (net.Conn, error) {
+	return nil, errors.New("no route to host")
+}
+
+func (closedNetwork) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+
+// A countingProvider is a mock service without idempotency keys.
+type countingProvider struct {
+	mu       sync.Mutex
+	requests map[string][]string // the replicas that have sent them, by job
+}
+
+func (p *countingProvider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	job := r.FormValue("job")
+	p.mu.Lock()
+	p.requests[job] = append(p.requests[job], r.FormValue("replica"))
+	p.mu.Unlock()
+	if isCharge(job) {
+		pause(r.Context(), jobTime)
+	}
+}
+
+func isCharge(job string) bool { return strings.HasPrefix(job, "charge") }
+
+// chargers returns the number of replicas that have requested a charge.
+func (p *countingProvider) chargers() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	replicas := make(map[string]bool)
+	for job, senders := range p.requests {
+		if isCharge(job) {
+			replicas[senders[0]] = true
+		}
+	}
+	return len(replicas)
+}
+
+// A shop is a platform whose replicas host orders.
+type shop struct {
+	*platform
+	store    entity.Store
+	provider *countingProvider
+}
+
+func newShop(t *testing.T, database string, replicaArgs ...string) *shop {
+	store, err := storeAt(t, database).Open(t.Context())
+	must(t, err)
+	s := &shop{store: store, provider: &countingProvider{requests: make(map[string][]string)}}
+	mock := httptest.NewServer(s.provider)
+	t.Cleanup(mock.Close)
+	s.platform = newPlatform(t, database)
+	s.args = append(replicaArgs, "-provider", mock.URL)
+	return s
+}
+
+func orderKey(n int) string { return fmt.Sprint("order", n%jobKeys) }
+
+// addReminders writes the keys with alarms, and returns reminderLead before those are due.
+func (s *shop) addReminders() {
+	const page = 1000
+	bulk := s.store.(entity.BulkStore)
+	// By their states the alarms are overdue, so their rows alone decide when they run.
+	overdue := time.Unix(1, 0)
+	var rows entity.Rows
+	for n := range reminders {
+		state, err := wire.AppendBody(nil, order{Remind: overdue, Calls: n%reminderShare == 0}, nil)
+		must(s.T, err)
+		// The metadata is that of a host which has scheduled the alarm.
+		record := entity.Record{State: state, Meta: []byte("\xa1\x01\x1a\x00\x0f\x42\x40"), Version: 1}
+		key := fmt.Sprint("reminder", n)
+		rows.Records = append(rows.Records, entity.StoredRecord{Kind: chargeOrder.Kind, Key: key, Record: record})
+		rows.Queue = append(rows.Queue, entity.Message{Kind: chargeOrder.Kind, Key: key, Created: overdue})
+	}
+	began := time.Now()
+	for records := range slices.Chunk(rows.Records, page) {
+		must(s.T, bulk.WriteRows(s.Context(), entity.Rows{Records: records}))
+	}
+	// The queue has more indexes, so allow it three times as long.
+	start := time.Now().Add(3 * time.Since(began))
+	for i := range rows.Queue {
+		rows.Queue[i].Due = start.Add(reminderLead)
+	}
+	for alarms := range slices.Chunk(rows.Queue, page) {
+		must(s.T, bulk.WriteRows(s.Context(), entity.Rows{Queue: alarms}))
+	}
+	s.Logf("%d alarms are written %v before they are due", reminders, time.Until(start.Add(reminderLead)).Round(time.Millisecond))
+	pause(s.Context(), time.Until(start))
+}
+
+// addJobs gives each order a backlog, and waits until the provider is busy.
+func (s *shop) addJobs() {
+	var jobs []entity.EnqueueItem[int]
+	for n := range jobKeys * jobsPerKey {
+		jobs = append(jobs, entity.EnqueueItem[int]{Key: orderKey(n), Request: n})
+	}
+	must(s.T, chargeOrder.EnqueueMany(s.Context(), s.store.(entity.Enqueuer), jobs))
+	s.await("a job runs", func() bool { return s.provider.chargers() > 0 })
+}
+
+// checkRequests waits until the queue is empty, and checks that the provider has had one request for each job.
+func (s *shop) checkRequests() {
+	began := time.Now()
+	eventually(s.T, 15*time.Minute, func() error {
+		pause(s.Context(), time.Second)
+		rows, _, err := s.store.(entity.BulkStore).ReadQueue(s.Context(), "")
+		if len(rows) > 0 {
+			return fmt.Errorf("the queue has at least %d rows, such as %+v", len(rows), rows[0])
+		}
+		return err
+	})
+	s.provider.mu.Lock()
+	defer s.provider.mu.Unlock()
+	total := 0
+	for job, replicas := range s.provider.requests {
+		total += len(replicas)
+		if len(replicas) > 1 {
+			s.Errorf("%s was requested by %q, want one request", job, replicas)
+		}
+	}
+	if got, want := len(s.provider.requests), jobKeys*jobsPerKey+reminders/reminderShare; got != want {
+		s.Errorf("the provider has seen %d jobs, want %d", got, want)
+	}
+	s.Logf("%d requests for %d jobs; the queue was empty after %v", total, len(s.provider.requests), time.Since(began).Round(time.Second))
+}
+
+// checkRolloutRunsJobsOnce replaces three connected replicas while each key has a backlog.
+func checkRolloutRunsJobsOnce(t *testing.T, database string) {
+	s := newShop(t, database)
+	s.launch(3)
+	s.awaitRing()
+	s.addReminders()
+	s.addJobs()
+	s.replace()
+	s.checkRequests()
+	if n := s.provider.chargers(); n <= 3 {
+		t.Errorf("only %d replicas have run jobs, so the rollout has missed the backlog", n)
+	}
+}
+
+// checkSeparatedReplicasRunJobsOnce runs backlogs on three separated replicas, all of which also update the keys.
+func checkSeparatedReplicasRunJobsOnce(t *testing.T, database string) {
+	s := newShop(t, database, "-separated")
+	s.launch(3)
+	for _, b := range s.backends {
+		s.await("the replicas notice each other", func() bool {
+			var others int
+			must(t, b.Call("Ledger.Separated", false, &others))
+			return others == 2
+		})
+	}
+	for n := range jobKeys { // a job can lose to the call that creates its key
+		must(t, s.request("Touch", orderKey(n), nil))
+	}
+	s.addReminders()
+
+	ctx, stop := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	defer func() {
+		stop()
+		callers.Wait()
+		t.Logf("%d calls have updated the keys", s.updates.Load())
+	}()
+	for n := range jobKeys {
+		callers.Go(func() {
+			for pause(ctx, 200*time.Millisecond) {
+				if err := s.request("Touch", orderKey(n), nil); err != nil {
+					t.Errorf("update of %s: %v", orderKey(n), err)
+					return
+				}
+				s.updates.Add(1)
+			}
+		})
+	}
+	s.addJobs()
+	s.checkRequests()
+}
