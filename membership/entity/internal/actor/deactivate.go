@@ -63,9 +63,7 @@ func (a *Activation) cancelKill() {
 func (a *Activation) killCause() error {
 	a.mu.Lock()
 	w, preempted := a.work, a.preempted
-	if w.limited && w.caller.Err() == nil {
-		a.graceEnd = time.Now().Add(table.StuckAfter)
-	}
+	a.extendGraceLocked()
 	inGrace := time.Now().Before(a.graceEnd)
 	a.mu.Unlock()
 
@@ -86,6 +84,13 @@ func (a *Activation) killCause() error {
 		return fmt.Errorf("%v, and was killed because its key is moving", cause)
 	}
 	return interrupted("its caller has left, and its key is moving")
+}
+
+// extendGraceLocked gives a handler that is within the kind's time limit table.StuckAfter from now.
+func (a *Activation) extendGraceLocked() {
+	if a.work.limited && a.work.caller.Err() == nil {
+		a.graceEnd = time.Now().Add(table.StuckAfter)
+	}
 }
 
 // DrainHurried reports whether a drain is about to run out of time; see [Pool.LimitMoves].
