@@ -92,7 +92,8 @@ type State struct {
 	// Registered reports whether the node finds its cluster through a store, as with service.Start.
 	Registered bool `json:"registered,omitempty"`
 	// UnreachableReplicas names the running replicas of that store that the node cannot reach, as
-	// "ID@host:port" separated by commas. See [Cluster.Separated].
+	// "ID@host:port" separated by commas. It omits those that are meant to have no network. See
+	// [Cluster.Separated] and [Cluster.ReportRegistry].
 	UnreachableReplicas string `json:"unreachable_replicas,omitempty"`
 }
 

@@ -46,7 +46,7 @@ type gossip struct {
 	contest    contest
 
 	cookieTried time.Time       // when a client last switched to another cookie
-	replicas    *[]Replica      // replaced at each change; see [Cluster.ReportReplicas]
+	replicas    *registry       // replaced at each change; see [Cluster.ReportReplicas]
 	claimedKeys map[string]bool // metadata keys that SetMeta leaves alone
 }
 

@@ -41,6 +41,15 @@ func (c *Cluster) liveRecord(id string) *liveness.Rec {
 	return nil
 }
 
+// reachableRecord is like liveRecord for the members that this node should be able to dial. A client gets
+// no update once the last member has stopped, but the list of registered replicas shows that.
+func (c *Cluster) reachableRecord(id string) *liveness.Rec {
+	if v := c.view.Load(); c.cfg.Client && v != nil && v.replicas != nil && !v.replicas.has(id) {
+		return nil
+	}
+	return c.liveRecord(id)
+}
+
 // relaysTo returns the connected members that may relay to id. The order is random, which
 // spreads the load, except that suspects come last.
 func (c *Cluster) relaysTo(id string) []string {
@@ -80,7 +89,7 @@ func (c *Cluster) Unreachable() (ids []string) { return c.paths.Unreachable() }
 func (c *Cluster) initPaths() {
 	kinds := map[paths.State]effect.EventKind{paths.Direct: direct, paths.Relayed: relayed, paths.Unreachable: unreachable}
 	c.paths = paths.New(c.life, paths.Config{
-		Period: c.cfg.Profile.period(), Log: c.log, Live: c.liveRecord,
+		Period: c.cfg.Profile.period(), Log: c.log, Live: c.reachableRecord,
 		Dial: func(id string) { _, _ = c.kernel.Ping(c.life, id) }, // the dial reports its result as an event
 		Report: func(p paths.Change) {
 			c.events.put(compactEvent{at: p.Time.UnixNano(), kind: kinds[p.State], node: p.Node, by: p.Via, why: p.Why})

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,14 +20,29 @@ type Replica struct {
 	Unreachable bool
 }
 
-// ReportReplicas replaces the list of registered replicas, in the background. Package service calls
-// it. The caller must not modify the list afterward.
-func (c *Cluster) ReportReplicas(replicas []Replica) {
+// A registry holds the arguments of [Cluster.ReportRegistry].
+type registry struct {
+	all       []Replica
+	noNetwork []string
+}
+
+func (r *registry) has(id string) bool {
+	return slices.ContainsFunc(r.all, func(replica Replica) bool { return replica.ID == id })
+}
+
+// ReportReplicas is like [Cluster.ReportRegistry] for replicas that should all be reachable.
+func (c *Cluster) ReportReplicas(replicas []Replica) { c.ReportRegistry(replicas, nil) }
+
+// ReportRegistry replaces the list of registered replicas, in the background. noNetwork holds the IDs
+// of those that this node is not meant to reach, which State.UnreachableReplicas omits. Package
+// service calls it. The caller must not modify the lists afterward.
+func (c *Cluster) ReportRegistry(replicas []Replica, noNetwork []string) {
+	next := &registry{all: replicas, noNetwork: noNetwork}
 	c.do(func(g *gossip, _ time.Time) {
-		if g.replicas != nil && reflect.DeepEqual(*g.replicas, replicas) {
+		if reflect.DeepEqual(g.replicas, next) {
 			return
 		}
-		g.replicas = &replicas
+		g.replicas = next
 		if client, ok := g.machine.(*core.Client); ok {
 			// The replicas are its seeds, and found a new ring once all of the old one have died.
 			client.TrustSeeds()
@@ -37,13 +53,14 @@ func (c *Cluster) ReportReplicas(replicas []Replica) {
 
 // Separated returns the registered replicas that are not live members of this node's ring. They may
 // be serving the same keys. [Cluster.Updated] signals a change. The caller must not modify their Kinds.
-func (c *Cluster) Separated() (separated []Replica) {
-	v := c.view.Load()
+func (c *Cluster) Separated() []Replica { return c.view.Load().separated(c.cfg.ID) }
+
+func (v *view) separated(self string) (separated []Replica) {
 	if v.replicas == nil {
 		return nil
 	}
-	for _, r := range *v.replicas {
-		if r.ID != c.cfg.ID && (v.alone || !v.has(r.ID) || v.down(r.ID)) {
+	for _, r := range v.replicas.all {
+		if r.ID != self && (v.alone || !v.has(r.ID) || v.down(r.ID)) {
 			separated = append(separated, r)
 		}
 	}
@@ -52,9 +69,10 @@ func (c *Cluster) Separated() (separated []Replica) {
 
 // unreachableReplicas returns the value of State.UnreachableReplicas.
 func (c *Cluster) unreachableReplicas() string {
+	v := c.view.Load()
 	var names []string
-	for _, r := range c.Separated() {
-		if r.Unreachable {
+	for _, r := range v.separated(c.cfg.ID) {
+		if r.Unreachable && !slices.Contains(v.replicas.noNetwork, r.ID) {
 			names = append(names, r.ID+"@"+r.Addr)
 		}
 	}

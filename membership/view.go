@@ -26,8 +26,8 @@ type view struct {
 	yielded  bool // and that is final
 	loading  bool // the ring may still lack members; on a client, it is missing or outdated
 	era      uint64
-	blockers []string   // see [core.Node.Blockers]
-	replicas *[]Replica // nil unless the node registers in a store
+	blockers []string  // see [core.Node.Blockers]
+	replicas *registry // nil unless the node registers in a store
 	self     *liveness.Rec
 	settings placement.Settings
 	keys     *placement.Entry // the cookie phases; nil if no cookie was ever rotated

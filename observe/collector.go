@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -178,10 +179,8 @@ func (c *collector) links(put putter) {
 	put(mRelayed, float64(stats.Relayed))
 	put(mRelaying, float64(stats.Relaying))
 	unreachable := len(c.cluster.Unreachable())
-	for _, r := range c.cluster.Separated() {
-		if r.Unreachable {
-			unreachable++
-		}
+	if list := c.cluster.State().UnreachableReplicas; list != "" { // without those that are meant to have no network
+		unreachable += len(strings.Split(list, ", "))
 	}
 	put(mUnreachable, float64(unreachable))
 	put(mLinksUp, float64(stats.LinksUp))

@@ -38,6 +38,7 @@ type session struct {
 var (
 	addrPattern    = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 	servingPattern = regexp.MustCompile(`msg=serving http=(\S+) addr=(\S+)\n`)
+	warningPattern = regexp.MustCompile(`\b(WARN|ERROR)\b`)
 	elapsedPattern = regexp.MustCompile(`\t[\d.]+s\n`)
 	modulePattern  = regexp.MustCompile(`(?m)^github\.com/clusterluck/\S+ (.*)$`)
 	tagPattern     = regexp.MustCompile(`^v\d+\.\d+\.\d+(-rc\.\d+)?$`)
@@ -209,6 +210,14 @@ func (s *session) startNode(words []string, want string) {
 	s.t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
+		// Such a program is a replica of a store, which no step of a tutorial gives a reason to warn.
+		if ownServer != "" {
+			text, err := os.ReadFile(log.Name())
+			must(s.t, err)
+			if warningPattern.Match(text) {
+				s.t.Errorf("%s logged a warning:\n%s", words, text)
+			}
+		}
 	})
 
 	var got []byte

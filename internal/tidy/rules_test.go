@@ -163,7 +163,8 @@ var packageRules = []packageRule{
 	{
 		dir: "membership/service", may: []string{
 			"membership", "membership/clusterhttp", "membership/entity", "membership/entity/sqlitestore", "membership/nodeconf",
-			"membership/internal/discovery", "membership/internal/roster", "transport", "transport/genserver", "hashring",
+			"membership/internal/discovery", "membership/internal/hostmeta", "membership/internal/roster",
+			"transport", "transport/genserver", "hashring",
 		},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"}, external: []string{},
 	},

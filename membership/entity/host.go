@@ -220,7 +220,7 @@ func (h *Host) follow() {
 	for {
 		p := h.client.router.Placement()
 		h.table.Apply(p)
-		h.gate.SetHosts(p.Ring, separatedHosts(h.cluster, h.kind))
+		h.gate.SetHosts(p.Ring, separatedHosts(h.cluster, h.kind)+p.HostsApart)
 		select {
 		case <-p.Outdated:
 		case <-h.server.Done():

@@ -41,6 +41,9 @@ type Method[Req, Rep any] struct {
 // In memory mode the results are the same, but nothing is durable, and a call that is in flight
 // when its host fails returns ErrUnknownOutcome at once.
 //
+// Call waits while no host is ready. On a replica of service.Start it also waits while the replica rejoins
+// after an eviction, and on a client of such replicas while none of them answers.
+//
 // Call gives up when ctx is done. If ctx has no deadline, it begins no attempt after a minute, and limits
 // each to the node's CallTimeout plus Kind.Timeout. A handler's error arrives as a [genserver.Error], even
 // on the same node, so [errors.Is] matches it only if it has a code; see [genserver.NewError].

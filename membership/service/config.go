@@ -44,6 +44,12 @@ type Config struct {
 	// free one. CLUSTERLUCK_HOST, CLUSTERLUCK_PORT and CLUSTERLUCK_ADVERTISE override that.
 	Store *Store
 
+	// NoNetwork declares that this replica and the others cannot connect to each other, as on a platform
+	// without a private network. It then joins none of them, and serves every key of its own kinds. Neither
+	// the log, the metrics nor "clusterluck check" report that as a fault. It requires Store, and is invalid
+	// for a client. CLUSTERLUCK_NO_NETWORK=true also sets it. By default replicas should reach each other.
+	NoNetwork bool
+
 	// Kinds lists the kinds of entity that the node hosts. The default is none.
 	Kinds []Kind
 
@@ -128,6 +134,10 @@ func (c Config) validate() error {
 		return errors.New("a client cannot host Kinds")
 	case slices.ContainsFunc(c.Kinds, func(k Kind) bool { return k == nil }):
 		return errors.New("an element of Kinds is nil")
+	case c.NoNetwork && c.Store == nil:
+		return errors.New("NoNetwork requires Store, because only replicas of a store work without a network")
+	case c.NoNetwork && c.Node.Client:
+		return errors.New("NoNetwork is invalid for a client, which needs a connection to the hosts; start the kinds, or enqueue messages")
 	case c.Store != nil:
 		return validateReplica(c.Node)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/membership/internal/roster"
 	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -86,6 +88,7 @@ type fleet struct {
 	live   []*replica
 
 	hosts, total int
+	undialable   sync.Map // the hosts that drop the packets of new connections, as behind NAT
 
 	mu  sync.Mutex
 	log strings.Builder // warnings and errors
@@ -126,13 +129,28 @@ func (f *fleet) must(err error) {
 	}
 }
 
+// A firewall is a network on which a dial to an undialable host of the fleet times out.
+type firewall struct {
+	transport.Network
+	fleet *fleet
+}
+
+func (w firewall) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(addr)
+	if _, dropped := w.fleet.undialable.Load(host); dropped {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return w.Network.Dial(ctx, addr)
+}
+
 // next prepares a replica on a new host.
 func (f *fleet) next() *replica {
 	r := &replica{host: fmt.Sprint(f.name, f.hosts), db: &dbConn{Memory: f.db}}
 	f.hosts++
 	r.config.Kinds = []service.Kind{service.Host(storedCounter("x", r.db))}
 	r.config.Node = membership.Config{
-		Addr: r.host + ":7022", Network: f.network.Host(r.host), ForgetAfter: 2 * time.Minute,
+		Addr: r.host + ":7022", Network: firewall{f.network.Host(r.host), f}, ForgetAfter: 2 * time.Minute,
 		Logger: slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if f.change != nil {
@@ -168,6 +186,45 @@ func (f *fleet) start(n int) (started []*replica) {
 		f.FailNow()
 	}
 	return started
+}
+
+// startWith starts a replica that hosts counters of the given kinds.
+func (f *fleet) startWith(kinds ...string) *replica {
+	f.Helper()
+	return f.launch(func(c *service.Config) {
+		c.Kinds = nil
+		for _, kind := range kinds {
+			c.Kinds = append(c.Kinds, service.Host(storedCounter(kind, f.db)))
+		}
+	})
+}
+
+// startUndialable is like startWith for a replica that can only dial out.
+func (f *fleet) startUndialable(kinds ...string) *replica {
+	f.Helper()
+	f.undialable.Store(fmt.Sprint(f.name, f.hosts), true)
+	return f.startWith(kinds...)
+}
+
+// launch starts one replica with a change of its configuration.
+func (f *fleet) launch(change func(*service.Config)) *replica {
+	f.Helper()
+	r := f.next()
+	change(&r.config)
+	f.must(r.start())
+	f.live = append(f.live, r)
+	return r
+}
+
+// startClient starts a client, which is not one of the live replicas. It stops with the test at the latest.
+func (f *fleet) startClient() *replica {
+	f.Helper()
+	client := f.next()
+	client.config.Kinds, client.config.NoNetwork = nil, false
+	client.config.Node = membership.Config{Client: true, Network: client.config.Node.Network, Logger: client.config.Node.Logger}
+	f.must(client.start())
+	f.Cleanup(func() { client.Close() })
+	return client
 }
 
 func (f *fleet) forget(r *replica) {
@@ -263,8 +320,14 @@ func (f *fleet) serves() {
 // servesAllKeys calls enough keys through a node to reach every host.
 func (f *fleet) servesAllKeys(node *membership.Cluster) {
 	f.Helper()
+	f.servesKind(node, "x")
+}
+
+// servesKind is like servesAllKeys for any kind of counter.
+func (f *fleet) servesKind(node *membership.Cluster, kind string) {
+	f.Helper()
 	for key := range 30 {
-		_, err := add("x").Call(f.Context(), node, fmt.Sprint(key), 1)
+		_, err := add(kind).Call(f.Context(), node, fmt.Sprint(key), 1)
 		f.must(err)
 	}
 }

@@ -60,6 +60,9 @@ func (g *Guest) Replicas() []membership.Replica {
 	return replicasOf(*g.registration.latest.Load(), nil)
 }
 
+// NoNetwork returns the IDs of those of [Guest.Replicas] that have set Config.NoNetwork.
+func (g *Guest) NoNetwork() []string { return g.registration.latest.Load().NoNetwork() }
+
 // Running returns the IDs of the replicas that renew their registration during the call, which needs no
 // connection to them. It takes up to 7 s. If the store fails, the error wraps [entity.ErrStore].
 func (g *Guest) Running(ctx context.Context) ([]string, error) {

@@ -164,7 +164,7 @@ func (s *service) startNode(ctx, life context.Context) (err error) {
 	if store == nil {
 		return fmt.Errorf("the function of NewStore returned no store, which the replicas need to find each other: %w", membership.ErrConfig)
 	}
-	if s.replica, err = newReplica(life, store, s.Node); err != nil {
+	if s.replica, err = newReplica(life, store, s.Node, s.NoNetwork); err != nil {
 		return err
 	}
 	s.node = s.replica.node
@@ -184,6 +184,9 @@ func (s *service) startReplica(ctx context.Context) error {
 			s.fail(err)
 		}
 	})
+	if r.dialBack != nil {
+		r.beating.Go(func() { r.dialBack.run(beats) })
+	}
 	if s.Node.Client {
 		first, cancel := context.WithTimeout(ctx, beatInterval)
 		defer cancel()

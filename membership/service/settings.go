@@ -46,6 +46,7 @@ func (s *settings) config() Config {
 	if s.store != nil {
 		s.rejectReplacedByStore()
 		c.Node.Addr = "" // it depends on the store
+		s.noNetwork()    // only validates it: the start applies it, unless the program makes the node a client
 		return c
 	}
 	c.Reload = func(ctx context.Context, node *membership.Cluster) {
@@ -54,6 +55,9 @@ func (s *settings) config() Config {
 	}
 	return c
 }
+
+// noNetwork returns the setting that corresponds to Config.NoNetwork.
+func (s *settings) noNetwork() bool { return value(s, "no-network", false, strconv.ParseBool) }
 
 // rejectReplacedByStore reports the settings behind the fields that validateReplica rejects.
 func (s *settings) rejectReplacedByStore() {

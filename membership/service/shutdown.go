@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -85,6 +86,7 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context.CancelCauseFunc) {
 	deadline, _ := ctx.Deadline()
 	lastHeir := time.Now()
+	halfTime := time.Now().Add(time.Until(deadline) / 2)
 	for {
 		select {
 		case <-ctx.Done():
@@ -104,7 +106,11 @@ func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context
 			giveUp(context.DeadlineExceeded)
 			return
 		}
-		s.log.Warn("still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
+		level := slog.LevelWarn
+		if stats.Store && time.Now().Before(halfTime) { // a long handler is normal, and no state is at risk
+			level = slog.LevelInfo
+		}
+		s.log.Log(ctx, level, "still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
 			"messages", stats.Messages, "other_hosts", others, "remaining", time.Until(deadline).Round(time.Second))
 	}
 }
@@ -120,7 +126,11 @@ func (s *service) leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if _, err := s.node.Leave(ctx); err != nil {
-		s.log.Warn("departure not confirmed: other members may list this node until it is evicted or removed", "err", err)
+		level := slog.LevelWarn
+		if s.replica != nil { // the others evict it by themselves
+			level = slog.LevelInfo
+		}
+		s.log.Log(ctx, level, "departure not confirmed: other members may list this node until it is evicted or removed", "err", err)
 	}
 }
 

@@ -62,6 +62,7 @@ func TestStartRejectsInvalidSettings(t *testing.T) {
 			"Node.Insecure": func(c *service.Config) { c.Node.Insecure = true },
 			"Node.Join":     func(c *service.Config) { c.Node.Join = []string{"a:1"} },
 			"Node.Eviction": func(c *service.Config) { c.Node.Eviction.After = time.Minute },
+			"NoNetwork":     func(c *service.Config) { c.NoNetwork, c.Node.Client, c.Kinds = true, true, nil },
 			"Config.Token":  func(c *service.Config) { c.Token = "short" },
 			"HostWithStore": func(c *service.Config) { c.Kinds = append(c.Kinds, counter("memory")) },
 		} {
@@ -82,10 +83,8 @@ func TestStartRejectsInvalidSettings(t *testing.T) {
 func TestClientFindsTheReplicas(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		f.start(2)
-		client := f.next()
-		client.config.Kinds = nil
-		client.config.Node = membership.Config{Client: true, Network: f.client, Logger: client.config.Node.Logger}
-		f.within(2*time.Second, func() { f.must(client.start()) })
+		var client *replica
+		f.within(2*time.Second, func() { client = f.startClient() })
 		defer f.stop(client)
 		f.servesAllKeys(client.Node())
 		f.wantMembers(2)

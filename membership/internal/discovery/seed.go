@@ -23,6 +23,9 @@ const (
 // lookup of another one hangs.
 const partialEvery = 2 * time.Second
 
+// ErrNoneYet is the error of a Config.Discover whose list is empty for a normal reason, such as a restart.
+var ErrNoneYet = errors.New("no node has registered yet")
+
 // A seed is the unit of lookup: one name, one service, or all literal addresses.
 type seed struct {
 	text string // as in [Answer.Seed]

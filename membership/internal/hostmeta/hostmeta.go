@@ -31,6 +31,16 @@ const (
 	labelMax = 8
 )
 
+// DialableKey is the key under which a replica of a store announces whether the others can dial it. Its
+// value is [Dialable] or [Undialable]. A member without the key gives keys to undialable hosts too.
+const DialableKey = "$clusterluck/dialable"
+
+// The values of [DialableKey].
+const (
+	Dialable   = "yes"
+	Undialable = "no"
+)
+
 // Label returns the name of a kind in packed announcements.
 func Label(kind string) string {
 	if len(kind) <= labelMax {

@@ -27,6 +27,8 @@ type Entry struct {
 	Guest bool              `json:"guest,omitempty"` // it is an operator's tool
 	Beat  uint64            `json:"beat"`            // the version of the record that its last write replaced
 
+	NoNetwork bool `json:"no_network,omitempty"` // it joins no ring, and that is not a fault
+
 	stored json.RawMessage // as it was read, with the fields of later releases
 }
 
@@ -80,6 +82,16 @@ func (r Record) Index(id string) int {
 // HasKey reports whether an entry has the given key.
 func (r Record) HasKey(key ed25519.PublicKey) bool {
 	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.Key.Equal(key) })
+}
+
+// NoNetwork returns the IDs of the replicas that have declared that they have no network.
+func (r Record) NoNetwork() (ids []string) {
+	for _, e := range r.Entries {
+		if e.NoNetwork {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
 }
 
 // Put replaces the entry with the ID of e, or appends e. A full record first loses its stalest entry.

@@ -112,7 +112,7 @@ func (s *seeker) loop(ctx context.Context) {
 	for {
 		select {
 		case a := <-answers:
-			s.enqueue(a)
+			s.enqueue(ctx, a)
 		case r := <-s.results:
 			s.finish(ctx, r)
 			stagger = nil
@@ -167,10 +167,14 @@ func (s *seeker) checkSeeds() {
 // enqueue replaces the queued addresses of a seed. The new ones go first, so that a seed
 // with many dead addresses does not delay the others. Among them, the least recently dialed go
 // first, because the next answer may arrive before all have had their turn.
-func (s *seeker) enqueue(a discovery.Answer) {
+func (s *seeker) enqueue(ctx context.Context, a discovery.Answer) {
 	if a.Err != nil {
 		s.err.Store(&a.Err)
-		s.log.Warn("seed lookup failed", "err", a.Err)
+		level := slog.LevelWarn
+		if errors.Is(a.Err, discovery.ErrNoneYet) {
+			level = slog.LevelDebug
+		}
+		s.log.Log(ctx, level, "seed lookup failed", "err", a.Err)
 	}
 	s.onlySelf.Store(a.Nobody)
 	s.listed[a.Seed], s.lookedUp = a.Addrs, a.Complete

@@ -37,8 +37,8 @@ func (c *Config) Unknown(root *cobra.Command) (keys []string) {
 // of any command.
 func UnknownVariables(environ []string, root *cobra.Command) []string {
 	// A program that uses package service may run in the same environment, and reads the first
-	// two. The nodes of demo, soak and chaos read the third.
-	flags := []string{"shutdown-delay", "drain-timeout", "stage-cookie"}
+	// three. The nodes of demo, soak and chaos read the fourth.
+	flags := []string{"shutdown-delay", "drain-timeout", "no-network", "stage-cookie"}
 	add := func(f *pflag.Flag) { flags = append(flags, f.Name) }
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {

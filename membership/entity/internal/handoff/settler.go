@@ -149,7 +149,8 @@ func (s *Settler) awaitHosts(ctx context.Context, p *route.Placement, ids []stri
 	return missing == nil
 }
 
-// canShareSurvey reports whether the cluster is large, and has no unheard member or older host.
+// canShareSurvey reports whether the cluster is large, and has no unheard or undialable member, and
+// no older host.
 func canShareSurvey(p *route.Placement) bool {
 	for _, status := range p.Peers {
 		if status == membership.StatusUnheard {
@@ -161,7 +162,7 @@ func canShareSurvey(p *route.Placement) bool {
 			return false
 		}
 	}
-	return len(p.Peers) >= sharedFrom
+	return len(p.Peers) >= sharedFrom && len(p.Undialable) == 0
 }
 
 // holdsOnlyBusyKeys accepts the status of a host that holds no key of the caller, except busy ones.

@@ -42,6 +42,9 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 	var mu sync.Mutex
 	statuses := make(round)
 	ask := func(id string) (done bool) {
+		if s.stored && p.OutOfReach(id) { // it would never reply, and its states are in the store too
+			return true
+		}
 		status, err := s.exchange.status(ctx, id, s.peers.kind, req)
 		if err != nil {
 			s.peers.warn(id, err)

@@ -128,10 +128,11 @@ func (w *witness) keeps(ctx context.Context, mark string) bool {
 
 func (w *witness) probeTimeout() time.Duration { return store.ProbeTimeoutOf(w.store.Records) }
 
-// peers returns the other announced hosts in store mode.
+// peers returns the other announced hosts in store mode, except those that could never reply.
 func (w *witness) peers() (ids []string) {
-	for id, host := range w.router.Placement().Hosts {
-		if !host.Local() && host.Instance.Stored() {
+	p := w.router.Placement()
+	for id, host := range p.Hosts {
+		if !host.Local() && host.Instance.Stored() && !p.OutOfReach(id) {
 			ids = append(ids, id)
 		}
 	}

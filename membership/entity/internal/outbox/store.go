@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/scheduler"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -61,6 +63,9 @@ func (o *Store) Sent(messages []store.Message) {
 			continue
 		}
 		o.noteUnhosted(m.Kind)
+		if errors.Is(cause, protocol.ErrNoHost) && o.router.Cluster().State().Registered {
+			continue // its replicas may be separated or restarting, and a row that waits for long is reported
+		}
 		if o.warnings.Allow(time.Second) {
 			o.Log.Warn("entity message waits for a host that has this Store",
 				"to", m.Kind, "key", m.Key, "method", m.Method, "id", m.ID, "cause", cause)

@@ -67,6 +67,7 @@ type call struct {
 	inv        protocol.Invocation // the request under the other policies
 	message    *Message            // numbers the call and decides its repetition, if it is not nil
 
+	unroutable  bool // the node could not route keys when the call began
 	intercepted bool // it runs inside the outgoing interceptors
 	receipts    bool // the last attempt went to a host that keeps receipts
 	held        bool // an attempt was turned back with protocol.ErrHeld
@@ -92,6 +93,7 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 	var backoff flow.Backoff
 	placement := c.router.Placement()
 	owner, active := placement.HostOf(c.key)
+	active = active && !c.unroutable
 	for failures := 0; ; failures++ {
 		var rep Rep
 		var began time.Time
@@ -165,6 +167,12 @@ func (c *call) limit(ctx context.Context, owner Host) context.Context {
 	return ctx
 }
 
+// patient reports whether the call waits for its node to route keys again. Methods and views do. The
+// outbox has its own backoff, and an event is documented to fail at once.
+func (c *call) patient() bool {
+	return c.message == nil && (c.policy == Idempotent || c.policy == ExactlyOnce)
+}
+
 // locate returns the host of the entity, which it activates unless that is assumed to be active at owner.
 func (c *call) locate(ctx context.Context, owner Host, active bool) (Host, error) {
 	if ctx.Err() != nil {
@@ -180,7 +188,7 @@ func (c *call) locate(ctx context.Context, owner Host, active bool) (Host, error
 		ctx, cancel = context.WithTimeout(ctx, locateTimeout)
 		defer cancel()
 	}
-	host, err := c.router.activate(ctx, c.key)
+	host, err := c.router.activate(ctx, c.key, c.patient())
 	if err != nil {
 		return Host{}, c.undelivered(err)
 	}

@@ -65,9 +65,24 @@ func (r *Router) check(key string) error {
 	return r.cluster.CheckRouting()
 }
 
+// recovers reports whether an error of CheckRouting ends without an operator. Through their store, an
+// evicted replica finds its way back into the ring, and a client finds the next replicas.
+func (r *Router) recovers(err error) bool {
+	state := r.cluster.State()
+	switch {
+	case !state.Registered:
+		return false
+	case errors.Is(err, membership.ErrOut):
+		p := r.Placement()
+		return p.Evicted || !p.Out // it may have rejoined since the check
+	}
+	return state.Client && errors.Is(err, membership.ErrTooFewMembers)
+}
+
 // activate waits until the entity of key runs, and returns its host. It gives up when ctx is done,
-// or after the node's CallTimeout if ctx has no deadline.
-func (r *Router) activate(ctx context.Context, key string) (Host, error) {
+// after the node's CallTimeout if ctx has no deadline, or at an error of CheckRouting. If patient
+// is set, it waits for the end of an error from which the node recovers.
+func (r *Router) activate(ctx context.Context, key string, patient bool) (Host, error) {
 	if genserver.IsWaiting(ctx, protocol.EntityServer(r.kind, key, "")) {
 		// The entity is moving, and this call from its own handler delays the move.
 		return Host{}, transport.ErrCallCycle
@@ -81,12 +96,17 @@ func (r *Router) activate(ctx context.Context, key string) (Host, error) {
 			return Host{}, transport.ErrClosed
 		default:
 		}
-		if err := r.cluster.CheckRouting(); err != nil {
-			return Host{}, err
-		}
+		cause := r.cluster.CheckRouting()
 		p := r.Placement()
-		cause := protocol.ErrNoHost
-		if owner, ok := p.HostOf(key); ok {
+		owner, hosted := p.HostOf(key)
+		switch {
+		case cause != nil:
+			if !patient || !r.recovers(cause) {
+				return Host{}, cause
+			}
+		case !hosted:
+			cause = protocol.ErrNoHost
+		default:
 			again, err := r.requestActivation(ctx, owner, key)
 			if !again {
 				return owner, err

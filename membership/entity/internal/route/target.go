@@ -66,14 +66,19 @@ func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, sharesIDs, id
 
 // Invoke runs an invocation at the owner of key, and repeats it as the policy allows.
 func (t *Target) Invoke(ctx context.Context, key string, inv protocol.Invocation, policy Policy) (protocol.Result, error) {
+	c := &call{router: t.router, key: key, event: t.event, policy: policy, inv: inv}
 	err := cmp.Or(t.invalid, t.router.check(key))
+	if err != nil && c.patient() && t.router.recovers(err) {
+		c.unroutable = true
+		err = nil
+	}
 	if err == nil && policy == ExactlyOnce && ctx.Value(TxKey{}) != nil {
 		err = protocol.ErrInTransaction
 	}
 	if err != nil {
 		return nil, t.router.Undelivered(key, t.event, err)
 	}
-	return run[[]byte](ctx, &call{router: t.router, key: key, event: t.event, policy: policy, inv: inv})
+	return run[[]byte](ctx, c)
 }
 
 // Watch polls a view, and yields each reply that differs from the last. An error of the handler is

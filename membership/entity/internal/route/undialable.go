@@ -1,0 +1,54 @@
+package route
+
+import (
+	"slices"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
+)
+
+// This file keeps keys away from the replicas that can dial out but cannot be dialed, as behind NAT. The
+// members that such a replica has dialed can call it, but clients and other such replicas cannot.
+
+// OutOfReach reports whether the local node has no connection to a member, and cannot dial it either.
+func (p *Placement) OutOfReach(id string) bool {
+	if !p.Undialable[id] {
+		return false
+	}
+	peer, _ := p.cluster.Kernel().Peer(id)
+	return !peer.Connected
+}
+
+// undialableMembers returns the live members that have announced that they cannot be dialed. It returns
+// none if one of the hosts keeps states in memory, where a key must have a single owner, or if a member
+// has an earlier release, which would compute other owners.
+func undialableMembers(members []membership.Member, hosts map[string]Host) map[string]bool {
+	for _, h := range hosts {
+		if !h.Instance.Stored() {
+			return nil
+		}
+	}
+	undialable := make(map[string]bool)
+	for _, m := range members {
+		if m.Status != membership.StatusAlive && m.Status != membership.StatusSuspect {
+			continue
+		}
+		switch m.Meta[hostmeta.DialableKey] {
+		case "":
+			return nil
+		case hostmeta.Undialable:
+			undialable[m.ID] = true
+		}
+	}
+	return undialable
+}
+
+// keyHolders returns the hosts that take keys: those that can be dialed, or all if there is no such host.
+// It may modify hosts.
+func keyHolders(hosts []hashring.Node, undialable map[string]bool) []hashring.Node {
+	if !slices.ContainsFunc(hosts, func(n hashring.Node) bool { return !undialable[n.ID] }) {
+		return hosts
+	}
+	return slices.DeleteFunc(hosts, func(n hashring.Node) bool { return undialable[n.ID] })
+}
