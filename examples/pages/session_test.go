@@ -29,6 +29,7 @@ type session struct {
 	database string               // the URL that replaces the page's DATABASE_URL
 	terminal string               // the number of the current terminal
 	nodes    map[string]*exec.Cmd // the running nodes, by terminal
+	sawCrash map[*exec.Cmd]bool   // the nodes that were running when another one crashed
 	addrs    map[string]string    // the real address for each address on the page
 
 	// releaseGo is a go command that fetches a release. If it is set, the session uses no workspace.
@@ -51,6 +52,7 @@ func newSession(t *testing.T) *session {
 		env:      slices.Concat(os.Environ(), testenv.NewHome(t).Env(), []string{"GOWORK="}),
 		database: os.Getenv("TUTORIAL_DATABASE_URL"),
 		nodes:    make(map[string]*exec.Cmd),
+		sawCrash: make(map[*exec.Cmd]bool),
 		addrs:    make(map[string]string),
 
 		releaseGo: os.Getenv("TUTORIAL_GO"),
@@ -210,8 +212,8 @@ func (s *session) startNode(words []string, want string) {
 	s.t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
-		// Such a program is a replica of a store, which no step of a tutorial gives a reason to warn.
-		if ownServer != "" {
+		// Such a program is a replica of a store. Only the crash of another one is a reason to warn.
+		if ownServer != "" && !s.sawCrash[cmd] {
 			text, err := os.ReadFile(log.Name())
 			must(s.t, err)
 			if warningPattern.Match(text) {
@@ -263,6 +265,11 @@ func (s *session) stopNode(signal syscall.Signal) {
 		s.t.Fatalf("no node runs in terminal %s", s.terminal)
 	}
 	delete(s.nodes, s.terminal)
+	if signal != syscall.SIGINT {
+		for _, other := range s.nodes {
+			s.sawCrash[other] = true
+		}
+	}
 	must(s.t, cmd.Process.Signal(signal))
 	if err := cmd.Wait(); err != nil && signal == syscall.SIGINT {
 		s.t.Fatalf("after Ctrl-C in terminal %s: %v", s.terminal, err)

@@ -121,11 +121,24 @@ func TestReplicaProcess(t *testing.T) {
 	must(t, app.Close())
 }
 
+// TestClientProcess is the main function of a script that calls the replicas.
+func TestClientProcess(t *testing.T) {
+	if *replicaDatabase == "" {
+		return
+	}
+	app, err := service.Start(t.Context(), storeAt(t, *replicaDatabase), service.Config{Node: membership.Config{Client: true}})
+	must(t, err)
+	_, err = ledgerRead.Call(t.Context(), app.Node(), "visited", struct{}{})
+	must(t, errors.Join(err, app.Close()))
+}
+
 // A platform runs processes that know only their database, behind a load balancer.
 type platform struct {
 	*fleet
 	database string
 	args     []string // further flags of the replicas
+
+	processes []*proc.Process // all that have started
 
 	turn     atomic.Int64
 	mu       sync.RWMutex // read-locked during each request
@@ -172,6 +185,7 @@ func (p *platform) launch(n int) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		started = append(started, proc.New(p.T, cmd))
 	}
+	p.processes = append(p.processes, started...)
 	for _, process := range started {
 		client, err := rpc.Dial("tcp", process.Match(p.T, `the ledger is at (\S+)\n`)[1])
 		must(p.T, err)
@@ -218,6 +232,26 @@ func (p *platform) replace() {
 	}
 }
 
+// visit reads a key from a client that exits at once, as a script does.
+func (p *platform) visit() {
+	cmd := exec.Command(os.Args[0], "-test.run=^TestClientProcess$", "-replica", p.database)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	client := proc.New(p.T, cmd)
+	p.processes = append(p.processes, client)
+	must(p.T, client.Wait())
+}
+
+// checkNoWarnings checks the logs of all processes so far, including those that have exited.
+func (p *platform) checkNoWarnings() {
+	for _, process := range p.processes {
+		for line := range strings.Lines(process.Text()) {
+			if strings.Contains(line, " WARN ") || strings.Contains(line, " ERROR ") {
+				p.Errorf("a healthy service has logged: %s", line)
+			}
+		}
+	}
+}
+
 // awaitRing waits until the running replicas form one ring without dead members.
 func (p *platform) awaitRing() (last membership.State) {
 	p.await("the replicas form one ring", func() bool {
@@ -235,7 +269,11 @@ func checkReplicas(t *testing.T, database string, restore func() string) {
 	p := newPlatform(t, database)
 	p.launch(5)
 	p.awaitRing()
+	p.visit()
+	p.replace()
+	p.visit()
 	p.launch(1)
+	p.checkNoWarnings()
 	p.underLoad(func() { p.crash(3, 0) }, p.replace, func() {
 		staging := startLedgers(t, restore())
 		defer staging.Close()

@@ -38,12 +38,15 @@ const (
 
 // A replicaShape is the network and the initial size of a service.
 type replicaShape struct {
-	network  string
+	network  string // "declared" is "separated" with Config.NoNetwork; with "undialable", some replicas can only dial out
 	replicas int
 }
 
 // replicaShapes lists the shape of each seed, modulo its length.
-var replicaShapes = [4]replicaShape{{"separated", 1}, {"connected", 3}, {"separated", 3}, {"connected", 1}}
+var replicaShapes = [...]replicaShape{
+	{"separated", 1}, {"connected", 3}, {"separated", 3}, {"connected", 1},
+	{"declared", 1}, {"undialable", 3}, {"declared", 3}, {"undialable", 1},
+}
 
 // The replicas of a service join, drain and are replaced, while their keys have backlogs, alarms and a stream
 // of new messages. Half of the services run on a platform whose replicas cannot reach each other. Nothing fails,
@@ -101,6 +104,7 @@ type replicaSchedule struct {
 	t       *testing.T
 	rand    *rand.Rand // only for the test's goroutine
 	network *transporttest.Network
+	shape   string // see replicaShape.network
 	store   *faultyStore
 	runs    *runLedger
 	started int            // replicas
@@ -119,16 +123,18 @@ type scheduledReplica struct {
 	*service.App
 	host  string
 	calls sync.WaitGroup // in flight
+
+	undialable bool
 }
 
 func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSchedule {
 	s := &replicaSchedule{
-		t: t, rand: rand.New(rand.NewPCG(seed, 4)), network: transporttest.New(seed),
+		t: t, rand: rand.New(rand.NewPCG(seed, 4)), network: transporttest.New(seed), shape: network,
 		store: newFaultyStore(), runs: newRunLedger(),
 		work:     make(map[string]time.Duration),
 		provider: provider{invoices: make(map[string]int), charges: make(map[int]int)},
 	}
-	s.runs.separated = network == "separated"
+	s.runs.separated = network == "separated" || network == "declared"
 	delay := []time.Duration{time.Millisecond, 10 * time.Millisecond}[s.rand.IntN(2)]
 	s.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay, Cut: s.runs.separated})
 	t.Cleanup(func() {
@@ -208,7 +214,14 @@ func (s *replicaSchedule) rollOut() {
 func (s *replicaSchedule) join() {
 	s.started++
 	r := &scheduledReplica{host: fmt.Sprint("h", s.started)}
-	if s.runs.separated && len(s.replicas()) == 1 {
+	// A replica that can dial none of the others is separated until one of them dials it.
+	canJoin := slices.ContainsFunc(s.replicas(), func(other *scheduledReplica) bool { return !other.undialable })
+	r.undialable = s.shape == "undialable" && canJoin && s.rand.IntN(3) > 0
+	if r.undialable {
+		s.network.Host(r.host)
+		s.network.Refuse(r.host)
+	}
+	if s.runs.separated && len(s.replicas()) == 1 || !canJoin && len(s.replicas()) > 0 {
 		defer s.runs.excuse(causeNewcomer)(noticeTime)
 	}
 	link := nativePath.link(s.t, s.store, s.started)
@@ -217,9 +230,10 @@ func (s *replicaSchedule) join() {
 	id.Store(r.host)
 	s.runs.watch(link, func() string { return id.Load().(string) })
 	app, err := service.Start(s.t.Context(), service.NewStore(func(context.Context) (entity.Store, error) { return link, nil }), service.Config{
-		Kinds:    []service.Kind{service.Host(s.kind(link))},
-		Node:     membership.Config{Addr: r.host + ":7022", Network: s.network.Host(r.host), Logger: slog.New(slog.DiscardHandler)},
-		OnListen: func(node *membership.Cluster, _ string) { id.Store(node.ID()) },
+		Kinds:     []service.Kind{service.Host(s.kind(link))},
+		NoNetwork: s.shape == "declared",
+		Node:      membership.Config{Addr: r.host + ":7022", Network: s.network.Host(r.host), Logger: slog.New(slog.DiscardHandler)},
+		OnListen:  func(node *membership.Cluster, _ string) { id.Store(node.ID()) },
 	})
 	if err != nil {
 		s.t.Fatalf("%s: start: %v", r.host, err)
