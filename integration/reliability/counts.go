@@ -29,6 +29,16 @@ func (c *counts) add(what string, n float64) {
 	*c = append(*c, count{what, n})
 }
 
+// get returns a count, and whether the check reported it.
+func (c counts) get(what string) (n float64, ok bool) {
+	for _, found := range c {
+		if found.What == what {
+			return found.N, true
+		}
+	}
+	return 0, false
+}
+
 // objectMax is the maximum size of a JSON object in a check's output.
 const objectMax = 64 << 10
 

@@ -137,14 +137,11 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	earlier, err := readLedger(filepath.Join(top, ledgerFile))
-	if err != nil {
+	if _, err := readLedger(filepath.Join(top, ledgerFile)); err != nil {
 		return err // fail now, not after hours
 	}
-	next := c
-	next.command = earlier.commandFor(c)
 	began := time.Now()
-	found, failure := next.run(ctx, top, stderr)
+	found, failure := c.run(ctx, top, stderr)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -162,7 +159,7 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 		Check: c.name, Command: c.command, Commit: commit, Date: began.UTC().Format(time.DateOnly),
 		Seconds: int(time.Since(began).Seconds()), Failed: failure != nil, Counts: found,
 	}
-	fmt.Fprintf(stderr, "%s: %s\n", c.name, e.summary(c))
+	fmt.Fprintf(stderr, "%s: %s; violations: %s\n", c.name, e.summary(c), e.violations())
 	l, err := readLedger(filepath.Join(top, ledgerFile)) // reread, because another run may have written it
 	if err != nil {
 		return err

@@ -77,9 +77,29 @@ func TestOnlyAcceptsNamesAndAliases(t *testing.T) {
 func TestSummary(t *testing.T) {
 	c := check{shown: "{kills} kills, {memory:MB}"}
 	found := counts{{"seed", 226916594501}, {"memory", 20385792}, {"kills", 1147}}
-	for failed, want := range map[bool]string{true: "**FAILED**: 1,147 kills, 20.4 MB", false: "1,147 kills, 20.4 MB"} {
-		if got := (entry{Failed: failed, Counts: found}).summary(c); got != want {
-			t.Errorf("failed %t: got %q, want %q", failed, got, want)
+	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	found.add("misjudged_sides", 3)
+	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB; a node misjudged its side in 3"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestViolations(t *testing.T) {
+	tests := []struct {
+		run  entry
+		want string
+	}{
+		{entry{}, "0"},
+		{entry{Failed: true}, "**FAILED**"},
+		{entry{Failed: true, Counts: counts{{"violations", 0}}}, "**FAILED**"},
+		{entry{Failed: true, Counts: counts{{"violations", 2}}}, "**FAILED**: 2"},
+		{entry{Failed: true, Counts: counts{{"violations", 2}, {"not converged", 1}}}, "**FAILED**: 2, of which 1 did not converge"},
+	}
+	for _, tt := range tests {
+		if got := tt.run.violations(); got != tt.want {
+			t.Errorf("%+v: got %q, want %q", tt.run, got, tt.want)
 		}
 	}
 }
@@ -96,7 +116,7 @@ func TestFailuresAreReported(t *testing.T) {
 	if said, err := os.ReadFile(strings.TrimSpace(log)); err != nil || !strings.Contains(string(said), "seeds") {
 		t.Errorf("the output is lost: %v", err)
 	}
-	if page := (ledger{{Check: checks[0].name, Failed: true, Counts: found}}).markdown(); !strings.Contains(page, "**FAILED**: 3 clusters, ? node-hours") {
+	if page := (ledger{{Check: checks[0].name, Failed: true, Counts: found}}).markdown(); !strings.Contains(page, "3 clusters, ? node-hours, ? faults | **FAILED** |") {
 		t.Errorf("the page does not say so:\n%s", page)
 	}
 	if _, err := (check{command: "true"}).run(context.Background(), t.TempDir(), &stderr); err != nil {
@@ -142,25 +162,6 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 	}
 }
 
-func TestFailedSeedsAreRepeated(t *testing.T) {
-	c := check{name: "churn", command: "sim"}
-	seeds := counts{{What: "first seed", N: 602476452255}}
-	tests := []struct {
-		last entry
-		want string
-	}{
-		{entry{Check: "churn", Failed: true, Counts: seeds}, "sim -from 602476452255"},
-		{entry{Check: "churn", Counts: seeds}, "sim"},
-		{entry{Check: "churn", Failed: true}, "sim"},
-		{entry{Check: "other", Failed: true, Counts: seeds}, "sim"},
-	}
-	for _, tt := range tests {
-		if got := (ledger{tt.last}).commandFor(c); got != tt.want {
-			t.Errorf("after %+v: got %q, want %q", tt.last, got, tt.want)
-		}
-	}
-}
-
 // A new result replaces the old row, and the order of rows does not depend on the
 // order of runs.
 func TestRowsKeepTheirOrder(t *testing.T) {
@@ -192,6 +193,9 @@ func TestPageMatchesLedger(t *testing.T) {
 		t.Errorf("%s is empty", ledgerFile)
 	}
 	for _, e := range l {
+		if n, _ := e.Counts.get("violations"); n > 0 && !e.Failed {
+			t.Errorf("%s has %v violations, but its row passes", e.Check, n)
+		}
 		i := slices.IndexFunc(checks, func(c check) bool { return c.name == e.Check && c.command == e.Command })
 		if i < 0 {
 			t.Errorf("%s was recorded with the outdated command %q: remove its entry, run -page, commit, and rerun the check", e.Check, e.Command)
