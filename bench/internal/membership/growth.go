@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -36,13 +37,16 @@ func (b *bench) growth(n int, g growthGoals) report.Work {
 		}
 		defer c.stop()
 		if took == 0 {
-			return nil, &apartError{c.system, fmt.Errorf("%d nodes %w within %v of the last join", n, errLate, growthMax)}
+			return nil, &apartError{c.system, c.lateError(n)}
 		}
 		r := &growing{cluster: c, goals: g, logf: b.env.Logf, name: fmt.Sprintf("%d nodes, %g joins per second", n, b.env.JoinRate)}
-		for _, step := range []func() error{
-			func() error { return r.settle(max(took-time.Duration(n-1)*gap, 0)) }, r.joinOne, r.killAll,
+		converged := max(took-time.Duration(n-1)*gap, 0)
+		for _, p := range []phase{
+			{"while growing", func() error { return r.settle(converged) }},
+			{"during that join", r.joinOne},
+			{"after the kill", r.killAll},
 		} {
-			if err := step(); err != nil {
+			if err := r.measure(p); err != nil {
 				return r.rows, &apartError{c.system, err}
 			}
 		}
@@ -50,7 +54,21 @@ func (b *bench) growth(n int, g growthGoals) report.Work {
 	}
 	return b.work(fmt.Sprintf("growth, %d nodes", n), run,
 		fmt.Sprintf("idle after the last join: ours <= %g s", g.idle), fmt.Sprintf("CPU per member for one join: ours <= %g ms", g.join),
-		fmt.Sprintf("2%% killed: ours <= %g s", g.killed), "false positives: ours <= 0")
+		fmt.Sprintf("2%% killed: ours <= %g s", g.killed), "false positives: ours <= 0",
+		fmt.Sprintf("longest wait for a processor: <= %g s", waitMax.Seconds()))
+}
+
+// lateError reports that a cluster of n nodes did not converge, and whether the machine was saturated.
+func (c *cluster) lateError(n int) error {
+	late := fmt.Errorf("%d nodes %w within %v of the last join", n, errLate, growthMax)
+	a, err := c.most.Do(nodehost.Order{Load: true})
+	if err != nil {
+		return errors.Join(late, err)
+	}
+	if note := saturation(a.Load); note != "" {
+		return fmt.Errorf("%w; %s", late, note)
+	}
+	return late
 }
 
 // growing is the state of the benchmark "growth".
@@ -61,6 +79,30 @@ type growing struct {
 	logf  func(string, ...any)
 	idle  nodehost.Usage
 	rows  []report.Row
+}
+
+// A phase is a part of the benchmark, which adds rows.
+type phase struct {
+	when string
+	run  func() error
+}
+
+// measure runs a phase, and reports the load of the shared process since the previous one ended.
+func (r *growing) measure(p phase) error {
+	first := len(r.rows)
+	if err := p.run(); err != nil {
+		return err
+	}
+	a, err := r.most.Do(nodehost.Order{Load: true})
+	if err != nil {
+		return err
+	}
+	r.add("longest wait for a processor "+p.when, "s", a.Wait.Seconds(), waitMax.Seconds())
+	noteSaturation(r.rows[first:], a.Load)
+	if note := saturation(a.Load); note != "" {
+		r.logf("  %s, with %d garbage collections %s", note, a.Collections, p.when)
+	}
+	return nil
 }
 
 // add adds a row. It has no goal if limit is negative.

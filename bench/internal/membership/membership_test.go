@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
@@ -102,5 +103,19 @@ func TestZeroDurationMeansTimeout(t *testing.T) {
 	}
 	if orLimit(0, time.Second) != time.Second || orLimit(3, time.Second) != 3 {
 		t.Error("orLimit must replace only 0 with the limit")
+	}
+}
+
+// A saturated machine must be reported with the results that it affects, and must excuse none.
+func TestSaturationIsNoted(t *testing.T) {
+	for wait, want := range map[time.Duration]string{
+		waitMax:         "",
+		3 * time.Second: "the machine was saturated: nodes waited 3.0 s for a processor",
+	} {
+		rows := []report.Row{{Status: report.Missed}}
+		noteSaturation(rows, nodehost.Load{Wait: wait})
+		if rows[0].Note != want || rows[0].Status != report.Missed {
+			t.Errorf("after a wait of %v: got the note %q and the status %q, want %q and a missed goal", wait, rows[0].Note, rows[0].Status, want)
+		}
 	}
 }

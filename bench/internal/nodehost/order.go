@@ -6,8 +6,8 @@ package nodehost
 
 import "time"
 
-// An Order is a command to the child process. At most one of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Faults
-// and Falls selects the action, and the other fields are its arguments.
+// An Order is a command to the child process. At most one of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Faults,
+// Falls and Load selects the action, and the other fields are its arguments.
 type Order struct {
 	Start  int           `json:"start,omitempty"`  // start this many nodes, from index First
 	First  int           `json:"first,omitempty"`  // index of the first node that the command applies to
@@ -27,6 +27,7 @@ type Order struct {
 	Gap    time.Duration `json:"gap,omitempty"`    // for Casts and Meet: the interval between two
 	Faults *Faults       `json:"faults,omitempty"` // replace the network's faults
 	Falls  bool          `json:"falls,omitempty"`  // report the nodes seen going down since the last such command
+	Load   bool          `json:"load,omitempty"`   // report the load since the last such command
 }
 
 // Faults describes the packet loss and the partition to inject.
@@ -49,6 +50,7 @@ type Answer struct {
 	Missed int `json:"missed,omitempty"`
 	Usage
 	Memory
+	Load
 	Took  []int64 `json:"took,omitempty"`  // nanoseconds for each broadcast to reach all nodes; 0 if it did not
 	Share float64 `json:"share,omitempty"` // fraction of the expected deliveries that happened
 	Falls []Fall  `json:"falls,omitempty"`

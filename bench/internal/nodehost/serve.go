@@ -33,6 +33,7 @@ type process struct {
 	nodes  map[int]member.Node
 	empty  Memory // memory in use before the first node started
 	falls  int    // number of falls already reported
+	load   loadMeter
 }
 
 // Serve is the main function of the child process. It runs nodes of the named system, and executes commands from in until EOF.
@@ -91,6 +92,8 @@ func (p *process) obey(o Order) (a Answer, err error) {
 		p.net.Cut(o.Faults.Cut)
 	case o.Falls:
 		a.Falls = p.fallen()
+	case o.Load:
+		a.Load = p.load.next()
 	}
 	a.Done, a.Nodes, a.Across = time.Now().UnixNano(), len(p.nodes), p.net.Across()
 	a.Spent = measure.Process.Now()
