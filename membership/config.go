@@ -88,7 +88,8 @@ const (
 	OldestStays = core.OldestStays
 	// AnyStays lets every side evict. Two sides that evict each other remain separate
 	// clusters after the partition heals, until [Cluster.Meet] or Eviction.Readmit makes
-	// the nodes of the smaller side join the larger.
+	// the nodes of one side join the other. The larger side normally stays, but a node can
+	// misjudge the sizes while members join or change sides.
 	AnyStays = core.AnyStays
 	// LeaseStays lets a side evict if it holds an external lease. See Eviction.Lease.
 	LeaseStays = core.LeaseStays

@@ -207,7 +207,7 @@ func (c *Cluster) Alone() bool { return c.view.Load().alone }
 func (c *Cluster) Out() bool { return c.view.Load().out }
 
 // Evicted reports whether the node is [Cluster.Out] because it was evicted while it was running, or
-// because it is leaving the smaller side of a fork. Unlike a leave or a removal, that is no
+// because it is leaving its side of a fork. Unlike a leave or a removal, that is no
 // operator's decision: the node may hold the only copies of its data, and should keep them until it
 // has rejoined.
 func (c *Cluster) Evicted() bool { return c.view.Load().evicted }

@@ -314,7 +314,9 @@ func (r *Run) expel(by, dead *world.Host) {
 	if !v.node.Alone() {
 		_, in := r.await(healsIn, v.node.Alone)
 		most := 2*r.world.Latency.Max + time.Millisecond // one round trip: its Hello, and the NotMember
-		if took := v.exited - cmp.Or(v.greeted, v.hailed); !in || took > most {
+		// In a fork the node rejects the claims of the other side, so contact with its own side counts first.
+		contact := cmp.Or(v.greeted, v.hailed)
+		if took := v.exited - contact; !in || took > most {
 			r.fail(Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
 		}
 	}

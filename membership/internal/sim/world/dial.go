@@ -25,7 +25,8 @@ type peer struct {
 }
 
 // takeoversMax limits peer.takeovers. A real node rejects a process while another with the same
-// ID answers a ping. That check can time out, so the world lets it fail this many times.
+// ID answers a ping. That check can time out, so the world lets it fail this many times. It then rejects
+// the process, but does not report that to it; tests with real nodes cover the effects of such a report.
 const takeoversMax = 30
 
 // redialMin is the least time between two attempts to reach a node.
