@@ -27,6 +27,7 @@ const (
 	cmdLinks    = "links"
 	cmdServers  = "servers"
 	cmdEntities = "entities"
+	cmdUnhosted = "unhosted"
 	cmdSettings = "settings"
 
 	cmdMeet      = "meet"
@@ -65,6 +66,8 @@ type State struct {
 	// EntityKinds is the number of kinds of entity that the node hosts. See
 	// [Cluster.Entities].
 	EntityKinds int `json:"entity_kinds,omitempty"`
+	// UnhostedKinds is the number of kinds in [Cluster.Unhosted].
+	UnhostedKinds int `json:"unhosted_kinds,omitempty"`
 	// Drains reports whether the node's release can be told to drain its entities, and
 	// drains a member before it removes it for an [Operator].
 	Drains bool `json:"drains,omitempty"`
@@ -107,6 +110,7 @@ func (c *Cluster) State() State {
 		EntityKinds: c.entities.Len(), Drains: true, StoreHealth: true, Client: c.cfg.Client, MinMembers: c.cfg.MinMembers,
 		Registered: v.replicas != nil, UnreachableReplicas: c.unreachableReplicas(),
 	}
+	s.UnhostedKinds = len(c.Unhosted())
 	if v.alone && !s.Client {
 		return s
 	}

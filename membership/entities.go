@@ -88,8 +88,8 @@ type EntityStats struct {
 	BacklogUnknown bool `json:"backlog_unknown,omitempty"`
 
 	// Messages is the number of undelivered messages. In store mode, this field and the
-	// next four describe the whole kind, so every host reports the same values. A host also
-	// counts the messages for a kind that it has sent to, while that kind has no host.
+	// next four describe the whole kind, so every host reports the same values. For a kind
+	// without a host, see [Cluster.Unhosted].
 	Messages int `json:"messages,omitempty"`
 	// OldestMessage is the time by which the most overdue message is late. Like OldestAlarm, it counts from the
 	// creation of a row that has failed, and otherwise from its due time. It omits the wait for an
@@ -118,6 +118,10 @@ type EntityStats struct {
 	// NoRequestTable reports whether the store's table of request IDs has been missing or inaccessible since
 	// the host started. The database then needs a migration or a grant.
 	NoRequestTable bool `json:"no_request_table,omitempty"`
+
+	// Replicas is the number of registered replicas that host the kind. Only [Cluster.Unhosted], which
+	// counts the separated ones, and entity.StoreAdmin set it.
+	Replicas int `json:"replicas,omitempty"`
 }
 
 // plus returns s with the counters of t added to its own. The zero value takes the kind of t.
@@ -222,6 +226,23 @@ func (o Operator) Entities(ctx context.Context) ([]EntityStats, error) {
 	return genserver.Call[[]EntityStats](ctx, o.Kernel, o.ref(), cmdEntities, struct{}{})
 }
 
+// ReportUnhosted replaces the part of [Cluster.Unhosted] that the host of a kind has measured. Package
+// membership/entity calls it, so programs do not need to. The caller must not modify queues afterward.
+func (c *Cluster) ReportUnhosted(kind string, queues []EntityStats) {
+	c.entities.SetUnhosted(kind, queues)
+}
+
+// Unhosted returns the queues of the kinds that have rows in a store of this node, but no host of that
+// store in its ring, sorted by kind. One node of the ring measures them for each store, every 10 seconds.
+// They have Kind, Store, Paused, Replicas, and the fields that describe the queue.
+func (c *Cluster) Unhosted() []EntityStats { return c.entities.Unhosted() }
+
+// Unhosted calls [Cluster.Unhosted] on the remote node. A node of an older release rejects the
+// request, so call it only if [State.UnhostedKinds] is positive.
+func (o Operator) Unhosted(ctx context.Context) ([]EntityStats, error) {
+	return genserver.Call[[]EntityStats](ctx, o.Kernel, o.ref(), cmdUnhosted, struct{}{})
+}
+
 // MemberEntities holds the entity statistics of one member.
 type MemberEntities struct {
 	// Node is the member's ID.
@@ -235,6 +256,8 @@ type MemberEntities struct {
 	Error string `json:"error,omitempty"`
 	// StoreHealthUnknown reports whether the member's release is too old for State.StoreHealth.
 	StoreHealthUnknown bool `json:"store_health_unknown,omitempty"`
+	// Unhosted is the member's result of [Cluster.Unhosted].
+	Unhosted []EntityStats `json:"unhosted,omitempty"`
 }
 
 // A DrainState is the progress of a member's drain. It is empty if the member is not being drained.

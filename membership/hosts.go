@@ -28,7 +28,8 @@ func (c *Cluster) addHost(h EntityHost) *hosts.Host {
 // endpointDrains registers the commands that concern the node's entity hosts.
 func (c *Cluster) endpointDrains(s *genserver.Server) {
 	none := struct{}{}
-	s.AllowObservers(cmdHoldings, hosts.EventAwaited, cmdCensus)
+	s.AllowObservers(cmdHoldings, hosts.EventAwaited, cmdCensus, cmdUnhosted)
+	answer(s, cmdUnhosted, func(context.Context, struct{}) ([]EntityStats, error) { return c.Unhosted(), nil })
 	answer(s, cmdCensus, func(ctx context.Context, _ struct{}) ([]MemberEntities, error) {
 		return collectEntities(ctx, c.peers())
 	})
@@ -124,6 +125,9 @@ func (o Operator) entityStats(ctx context.Context) (hosts.MemberStats[EntityStat
 	stats := hosts.MemberStats[EntityStats]{Node: o.Node, Outdated: !s.Drains, StoreHealthUnknown: !s.StoreHealth}
 	if err == nil && s.EntityKinds > 0 {
 		stats.Kinds, err = o.Entities(ctx)
+	}
+	if err == nil && s.UnhostedKinds > 0 {
+		stats.Unhosted, err = o.Unhosted(ctx)
 	}
 	return stats, err
 }

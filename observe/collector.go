@@ -143,7 +143,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.links(put)
 	kinds := c.cluster.EntityTotals()
 	c.servers(put, kinds)
-	c.entities(put, kinds)
+	c.entities(put, kinds, c.cluster.Unhosted())
 }
 
 type putter func(m metric, value float64, labels ...string)

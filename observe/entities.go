@@ -2,6 +2,7 @@ package observe
 
 import (
 	"math"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/membership"
 )
@@ -40,13 +41,45 @@ var (
 	mBacklogUnknown = gauge("entity_backlog_unknown", "1 if the store's queue cannot be measured, so that the series of messages and alarms are absent.", "kind")
 )
 
-// entities reports the kinds by label.
-func (c *collector) entities(put putter, kinds []membership.EntityStats) {
-	type series struct {
-		metric
-		kind, second string // the value of the second label, if the metric has one
+// A series is one metric of one kind.
+type series struct {
+	metric
+	kind, second string // the value of the second label, if the metric has one
+}
+
+// kindValues holds the value of each series. Kinds can share a label.
+type kindValues map[series]float64
+
+func (v kindValues) add(m metric, kind string, x float64) { v[series{m, kind, ""}] += x }
+
+func (v kindValues) raise(m metric, kind string, x float64) {
+	v[series{m, kind, ""}] = max(v[series{m, kind, ""}], x)
+}
+
+func (v kindValues) flag(m metric, kind string, set bool) {
+	v.raise(m, kind, 0)
+	if set {
+		v.raise(m, kind, 1)
 	}
-	values := make(map[series]float64)
+}
+
+// addQueue adds the series that a kind has even without a host.
+func (v kindValues) addQueue(kind string, e membership.EntityStats) {
+	v.flag(mPaused, kind, e.Paused)
+	v.flag(mBacklogUnknown, kind, e.BacklogUnknown)
+	if e.BacklogUnknown { // Prometheus would take any value as current
+		return
+	}
+	v.add(mMessages, kind, float64(e.Messages))
+	v.add(mLateAlarms, kind, float64(e.LateAlarms))
+	v.add(mParked, kind, float64(e.Parked))
+	v.raise(mOldestMessage, kind, e.OldestMessage.Seconds())
+	v.raise(mOldestAlarm, kind, e.OldestAlarm.Seconds())
+}
+
+// entities reports the node's kinds, and the queues of those without a host, by label.
+func (c *collector) entities(put putter, kinds, unhosted []membership.EntityStats) {
+	values := make(kindValues)
 	// The families that the alerts use exist on every node.
 	for _, m := range [...]metric{
 		mMerged, mDiscarded, mCrashed, mKilled, mDraining, mOldestMessage, mOldestAlarm, mParked, mPaused,
@@ -56,8 +89,7 @@ func (c *collector) entities(put putter, kinds []membership.EntityStats) {
 	}
 	for _, e := range kinds {
 		kind := c.kindLabels.admit(e.Kind, maxKinds)
-		add := func(m metric, n uint64) { values[series{m, kind, ""}] += float64(n) }
-		raise := func(m metric, x float64) { values[series{m, kind, ""}] = max(values[series{m, kind, ""}], x) }
+		add := func(m metric, n uint64) { values.add(m, kind, float64(n)) }
 		values[series{mEntities, kind, "active"}] += float64(e.Active)
 		values[series{mEntities, kind, "dormant"}] += float64(e.Dormant)
 		values[series{mEntities, kind, "moving"}] += float64(e.Moving)
@@ -73,13 +105,7 @@ func (c *collector) entities(put putter, kinds []membership.EntityStats) {
 		add(mKilled, e.Killed)
 		add(mBadStates, e.BadStates)
 		add(mStoreErrors, e.StoreErrors)
-		if !e.BacklogUnknown { // Prometheus would take any value as current
-			add(mMessages, uint64(e.Messages))
-			add(mLateAlarms, uint64(e.LateAlarms))
-			add(mParked, uint64(e.Parked))
-			raise(mOldestMessage, e.OldestMessage.Seconds())
-			raise(mOldestAlarm, e.OldestAlarm.Seconds())
-		}
+		values.addQueue(kind, e)
 		clock := series{mStoreClock, kind, ""}
 		if offset := e.StoreClockOffset.Seconds(); math.Abs(offset) >= math.Abs(values[clock]) {
 			values[clock] = offset
@@ -87,15 +113,17 @@ func (c *collector) entities(put putter, kinds []membership.EntityStats) {
 		add(mEntityCalls, e.Calls)
 		add(mEntityWaiting, uint64(e.Waiting))
 		values[series{mEntityBusy, kind, ""}] += e.Busy.Seconds()
-		raise(mEntitySlowest, e.Slowest.Seconds())
-		flags := map[metric]bool{
-			mDraining: e.Draining, mSettling: e.Settling, mPaused: e.Paused,
-			mStoreFailing: e.StoreFault != "", mWithdrawn: e.Withdrawn, mBacklogUnknown: e.BacklogUnknown,
-		}
-		for m, set := range flags {
-			if raise(m, 0); set {
-				raise(m, 1)
-			}
+		values.raise(mEntitySlowest, kind, e.Slowest.Seconds())
+		values.flag(mDraining, kind, e.Draining)
+		values.flag(mSettling, kind, e.Settling)
+		values.flag(mStoreFailing, kind, e.StoreFault != "")
+		values.flag(mWithdrawn, kind, e.Withdrawn)
+	}
+	for _, q := range unhosted {
+		// A host that is drained, or has just started, measures the same queue.
+		hosted := slices.ContainsFunc(kinds, func(e membership.EntityStats) bool { return e.Kind == q.Kind && e.Store })
+		if !hosted {
+			values.addQueue(c.kindLabels.admit(q.Kind, maxKinds), q)
 		}
 	}
 	for s, n := range values {

@@ -60,7 +60,7 @@ var conditions = []condition{
 		},
 	},
 	{
-		"old-host", warning, ofStore, func(h host) bool { return h.kindUpgraded && h.Store && h.StoreFormat == "" },
+		"old-host", warning, ofStore, func(h host) bool { return h.kindUpgraded && h.Store && !h.queueOnly && h.StoreFormat == "" },
 		func(n subject, kinds string) string {
 			return n.does("is", "are") + " too old for the store of " + kinds
 		},
@@ -90,6 +90,14 @@ var conditions = []condition{
 			return n.does("is", "are") + " recovering from a failure of the store of " + kinds
 		},
 		func(kindTotal, host) string { return "owns no keys until the store has worked for a while" },
+	},
+	{
+		"unserved", warning, ofQueue, func(h host) bool { return h.unserved && h.Messages+h.LateAlarms > 0 },
+		func(_ subject, kinds string) string { return "Messages or alarms of " + kinds + " wait for a host" },
+		func(t kindTotal, h host) string {
+			waiting := clauses(when(t.Messages > 0, count(t.Messages, "undelivered message")), when(t.LateAlarms > 0, count(t.LateAlarms, "late alarm")))
+			return waiting + ", and no running host: start one, or see clusterluck entity queue " + safeLine(h.Kind)
+		},
 	},
 	{
 		"undeliverable", warning, ofQueue, func(h host) bool { return h.Undeliverable > 0 },
@@ -186,6 +194,9 @@ func (c condition) rows(hosts []host) int {
 	switch c.name {
 	case "parked":
 		return totalOf(hosts).Parked
+	case "unserved":
+		t := totalOf(hosts)
+		return t.Messages + t.LateAlarms
 	case "undeliverable":
 		return totalOf(hosts).undeliverable
 	}
@@ -195,7 +206,7 @@ func (c condition) rows(hosts []host) int {
 func overloaded(h host) bool { return h.ongoing[refused] > 0 || h.Waiting >= longQueue }
 
 func hasBacklog(h host) bool {
-	if h.Paused || h.StoreFault != "" || h.kindUndeliverable { // each explains the backlog
+	if h.Paused || h.StoreFault != "" || h.kindUndeliverable || h.unserved { // each explains the backlog
 		return false
 	}
 	return h.OldestAlarm >= lateWork || h.OldestMessage >= lateMessage || h.OldestMessage >= lateWork && h.Messages >= longQueue

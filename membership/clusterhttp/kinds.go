@@ -15,6 +15,10 @@ type host struct {
 	membership.EntityStats
 	activity
 
+	// queueOnly marks an element of MemberEntities.Unhosted, which stands for no host. It is unserved if
+	// nothing will deliver its rows, and no other problem says so.
+	queueOnly, unserved bool
+
 	inOutage          bool     // a host of its kind, or on its member, cannot use its store
 	kindUndeliverable bool     // a host of its kind has undeliverable messages
 	kindUpgraded      bool     // a host of its kind writes the current format
@@ -30,6 +34,9 @@ type kindTotal struct {
 	Draining     int `json:"draining"`
 	WithoutStore int `json:"without_store"`
 	Unknown      int `json:"unknown"` // that have not replied
+
+	Separated int  `json:"separated,omitempty"`  // the replicas outside the ring, if no host is inside
+	FromStore bool `json:"from_store,omitempty"` // a host of another kind has measured the queue
 
 	Store bool `json:"store,omitempty"` // Dormant omits the keys in the store, which nothing counts
 
@@ -63,6 +70,9 @@ func totalOf(hosts []host) (t kindTotal) {
 	var measured bool
 	for _, h := range hosts {
 		switch {
+		case h.queueOnly:
+			t.FromStore = true
+			t.Separated = max(t.Separated, h.Replicas)
 		case h.Draining:
 			t.Draining++
 		case h.Withdrawn || h.StoreFault != "":
@@ -131,7 +141,7 @@ func newOverview(s survey, members []membership.Member, self string, own []membe
 	for _, m := range members {
 		report, asked := s.members[m.ID]
 		if m.ID == self {
-			report.MemberEntities = membership.MemberEntities{Node: self, Kinds: own}
+			report.MemberEntities = membership.MemberEntities{Node: self, Kinds: own, Unhosted: report.Unhosted}
 			asked = true
 		}
 		switch {
@@ -143,8 +153,9 @@ func newOverview(s survey, members []membership.Member, self string, own []membe
 			stats = append(stats, report.Kinds...)
 		}
 	}
-	o.shareCauses()
 	o.unhosted = membership.KindsWithoutHost(members, stats)
+	o.addQueues(members)
+	o.shareCauses()
 	if len(stats) == 0 && !slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 }) {
 		o.pending = nil // a cluster without entities has nothing to report
 	}
@@ -158,6 +169,19 @@ func (o *overview) add(report memberReport) {
 	}
 	if report.unmeasured {
 		o.pending = append(o.pending, report.Node)
+	}
+}
+
+// addQueues adds the queues that members have measured for kinds without a host. It follows all calls of add.
+func (o *overview) addQueues(members []membership.Member) {
+	for _, report := range o.reports {
+		for _, q := range report.Unhosted {
+			// The measurement may be older than a host's start.
+			announced := slices.ContainsFunc(members, func(m membership.Member) bool { return running(m) && m.Hosts(q.Kind) })
+			served := announced || q.Replicas > 0
+			h := host{node: report.Node, EntityStats: q, queueOnly: true, unserved: !served && !slices.Contains(o.unhosted, q.Kind)}
+			o.hosts[q.Kind] = append(o.hosts[q.Kind], h)
+		}
 	}
 }
 
@@ -176,7 +200,7 @@ func (o *overview) shareCauses() {
 	for kind, hosts := range o.hosts {
 		undeliverable := slices.ContainsFunc(hosts, func(h host) bool { return h.Undeliverable > 0 })
 		upgraded := slices.ContainsFunc(hosts, func(h host) bool { return h.StoreFormat == "current" })
-		unpaused := nodesOf(slices.DeleteFunc(slices.Clone(hosts), func(h host) bool { return h.Paused }))
+		unpaused := nodesOf(slices.DeleteFunc(slices.Clone(hosts), func(h host) bool { return h.Paused || h.queueOnly }))
 		for i, h := range hosts {
 			hosts[i].kindUnpaused = unpaused
 			hosts[i].kindUpgraded = upgraded

@@ -41,8 +41,8 @@ func list(nodes []string) string {
 		names = append(names, fmt.Sprint(len(nodes)-most, " more"))
 	}
 	last := len(names) - 1
-	if last == 0 {
-		return names[0]
+	if last <= 0 {
+		return strings.Join(names, "")
 	}
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }

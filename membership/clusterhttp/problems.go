@@ -25,8 +25,8 @@ type Problem struct {
 	Kind string `json:"kind,omitempty"`
 	// Nodes lists the members that report the problem.
 	Nodes []string `json:"nodes,omitempty"`
-	// Rows is the number of affected messages and alarms for the type "parked", and a lower
-	// bound of it for "undeliverable".
+	// Rows is the number of affected messages and alarms for the types "parked" and "unserved",
+	// and a lower bound of it for "undeliverable".
 	Rows int `json:"rows,omitempty"`
 	// Text is one printable line, whose wording may change. Kinds that share a problem are
 	// adjacent in a list, and have the same text.
@@ -45,8 +45,9 @@ func Diagnose(members []membership.Member, census []membership.MemberEntities) [
 			stats = append(stats, m.Kinds...)
 		}
 	}
-	o.shareCauses()
 	o.unhosted = membership.KindsWithoutHost(members, stats)
+	o.addQueues(members)
+	o.shareCauses()
 	return diagnose(o, "").problems
 }
 
@@ -129,7 +130,9 @@ func (c condition) describe(kinds []string, hosts []host) string {
 // nodesOf returns the sorted members of some hosts.
 func nodesOf(hosts []host) (nodes []string) {
 	for _, h := range hosts {
-		nodes = append(nodes, h.node)
+		if h.node != "" { // otherwise a command has read the store itself
+			nodes = append(nodes, h.node)
+		}
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes)

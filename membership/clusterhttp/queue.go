@@ -70,15 +70,15 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 	}
 	gateway := h.gatewayOf(r.Context(), kind)
 	if gateway == "" {
-		replyError(w, http.StatusNotFound, fmt.Errorf("no live member hosts kind %.64q", kind))
+		replyError(w, http.StatusNotFound, fmt.Errorf("no live member hosts kind %.64q, or has found rows of it", kind))
 		return
 	}
 	admin := entity.Admin{Kernel: h.cluster.Kernel(), Node: gateway}
 	reply(w, h.queues.latest(r.Context(), admin, kind))
 }
 
-// gatewayOf returns a member that hosts a kind, preferably this node, or "". It uses the survey, because
-// a drained host is not announced.
+// gatewayOf returns a member that hosts a kind or has measured its queue, preferably this node, or "". It uses
+// the survey, because a drained host is not announced.
 func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string) {
 	self := h.cluster.ID()
 	o := newOverview(h.surveyor.latest(ctx), h.cluster.Members(), self, h.cluster.Entities())

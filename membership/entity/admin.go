@@ -23,7 +23,8 @@ const MaxAdminRows = admin.MaxRows
 //
 // Keys and states are user data, so the requests of an observer fail with transport.ErrDenied.
 // The error wraps [ErrNoHost] if no member hosts the kind, and [ErrOldHost] if the request needs a
-// host whose release lacks it.
+// host whose release lacks it. The methods that [StoreAdmin] has too need no host of their kind, if
+// a host of another kind with Handlers has the same store.
 type Admin struct {
 	// Kernel is the local RPC endpoint that sends the requests.
 	Kernel genserver.Kernel
@@ -35,7 +36,7 @@ type Admin struct {
 
 // A Snapshot is the committed state of one key.
 type Snapshot struct {
-	// Host is the ID of the key's owner.
+	// Host is the ID of the key's owner. It is empty if the state was read without a host of the kind.
 	Host string
 
 	// Active reports whether the entity has a running server.

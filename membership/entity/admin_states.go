@@ -82,7 +82,7 @@ func (a Admin) Delete(ctx context.Context, kind, key string) (found bool, err er
 // Erase is like [Admin.Delete], and also removes the key's other data: the waiting, delayed and parked messages to
 // it, their errors and those of its alarms, and its kept replies. No handler that is running can bring the key back.
 // Erase reports whether there was a state or a message. After an error, repeat it. It stops messages from starting
-// as [Admin.DropMessages] does.
+// as [Admin.DropMessages] does. If no host of the kind is in reach, it works as [StoreAdmin.Erase] does.
 //
 // The key's name stays in the store until [Admin.Purge], and so do hashes of its request IDs until they expire. Erase
 // does not reach the messages that the key has sent to others, and a later call or message creates it again. To find

@@ -213,8 +213,16 @@ func TestAdminDropsMessagesToAKindWithoutHost(t *testing.T) {
 		if err := b.hosts["n3"].Drain(b.within(5 * time.Second)); err != nil || b.hosts["n3"].Stats().Settling {
 			t.Errorf("Drain = %v, with %+v", err, b.hosts["n3"].Stats())
 		}
-		for _, p := range b.wantPending(3) {
-			if found, err := b.admin().Drop(t.Context(), "account", p.ID); !found || err != nil {
+		kind := "account" // in memory mode, messages wait at their sender
+		if b.hosts["n3"].Stats().Store {
+			kind = "gone"
+		}
+		rows, err := b.admin().Pending(t.Context(), kind, 10)
+		if len(rows) != 3 || err != nil {
+			t.Fatalf("Pending = %+v, %v, want 3 rows", rows, err)
+		}
+		for _, p := range rows {
+			if found, err := b.admin().Drop(t.Context(), kind, p.ID); !found || err != nil {
 				t.Errorf("Drop = %v, %v", found, err)
 			}
 		}

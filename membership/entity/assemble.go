@@ -87,6 +87,9 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		h.admin.StoreID = h.mode.storeID()
 		h.admin.Format = h.mode.format()
 	}
+	if h.admin.StoreID != "" {
+		h.admin.OpenKind = StoreAdmin{Store: o.store}.open
+	}
 }
 
 // deliveryConfig returns the settings of the host's outbox.

@@ -623,22 +623,30 @@ func TestRowsOfAKindWithoutHostAreReported(t *testing.T) {
 		})
 		elapse(2 * time.Minute)
 		counts := func() (messages, alarms int) {
-			for _, h := range b.hosts {
-				messages += h.Stats().Messages
-				alarms += h.Stats().LateAlarms
+			for id, h := range b.hosts {
+				if s := h.Stats(); s.Messages+s.LateAlarms > 0 {
+					t.Errorf("%s counts the rows as its own: %+v", id, s)
+				}
+				for _, q := range b.Node(id).Unhosted() {
+					if q.Kind == "renamed" {
+						messages += q.Messages
+						alarms += q.LateAlarms
+					}
+				}
 			}
 			return messages, alarms
 		}
+		b.wantPending(0)
 		if messages, alarms := counts(); messages != 1 || alarms != 1 {
 			t.Errorf("the hosts count %d messages and %d alarms, want 1 of each", messages, alarms)
 		}
-		rows, listErr := b.admin().Pending(t.Context(), "account", 10)
+		rows, listErr := b.admin().Pending(t.Context(), "renamed", 10)
 		if err := errors.Join(err, listErr); err != nil || len(rows) != 2 || rows[0].Kind != "renamed" {
 			t.Fatalf("Pending = %+v, %v, want both rows", rows, err)
 		}
-		for _, row := range rows {
-			if found, err := b.admin().Drop(t.Context(), "account", row.ID); !found || err != nil {
-				t.Errorf("Drop = %t, %v", found, err)
+		for i, kind := range []string{"renamed", "account"} { // scripts for earlier releases name the latter
+			if found, err := b.admin().Drop(t.Context(), kind, rows[i].ID); !found || err != nil {
+				t.Errorf("Drop as %s = %t, %v", kind, found, err)
 			}
 		}
 		elapse(time.Minute)

@@ -47,11 +47,18 @@ func addresses() entity.Kind[string] {
 }
 
 func TestEraseLeavesNothingInTheStore(t *testing.T) {
-	for _, adapted := range []bool{false, true} {
+	// A direct erasure bypasses the hosts, which keep the key's state, and are running one of its messages.
+	for _, tt := range []struct{ adapted, direct bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
 		withDeployment(t, func(t *testing.T, d *deployment) {
 			ctx, db := t.Context(), d.store.(*storetest.Memory)
-			if adapted {
+			if tt.adapted {
 				d.store = struct{ *storetest.Memory }{db}
+			}
+			erase := func() (bool, error) {
+				if tt.direct {
+					return entity.StoreAdmin{Store: d.store}.Erase(ctx, "plan", "k")
+				}
+				return d.Erase(ctx, "plan", "k")
 			}
 			k := addresses()
 			k.Document = func(address *string) any { return *address }
@@ -67,8 +74,8 @@ func TestEraseLeavesNothingInTheStore(t *testing.T) {
 			elapse(time.Second)
 
 			for _, want := range []bool{true, false} {
-				if found, err := d.Erase(ctx, "plan", "k"); found != want || err != nil {
-					t.Errorf("Erase = %t, %v, want %t", found, err, want)
+				if found, err := erase(); found != want || err != nil {
+					t.Errorf("%+v: Erase = %t, %v, want %t", tt, found, err, want)
 				}
 				records, _, _ := db.ReadRecords(ctx, "")
 				queue, _, _ := db.ReadQueue(ctx, "")

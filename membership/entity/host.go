@@ -134,7 +134,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	if len(k.Handlers) > 0 {
 		h.delivery.Go(h.outbox.Run)
 		go h.pause.Run(h.life)
-		go h.mode.format().Follow(h.life)
+		go h.mode.format().Follow(h.life, h.log)
 		go h.mode.requests().Sweep(h.life, h.log)
 	}
 	for key := range o.pinned {

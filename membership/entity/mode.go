@@ -127,7 +127,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 		if _, drops := o.txStore.(QueueAdmin); drops {
 			c.Drop = m.queue.Drop
 		}
-		out := outbox.NewStore(c, m.queue)
+		out := outbox.NewStore(c, m.queue, records)
 		store.Listen(c.Life, o.store, o.name, out.Wake)
 		return storeOutbox{out, out, out.Sent}
 	}

@@ -7,25 +7,28 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/internal/roster"
 )
 
-// A StoreAdmin lists and repairs the queue of a store without a host, for an operator who can reach only
-// the database. Hosts may be running, and notice its changes within about 10 seconds. It is safe for
+// A StoreAdmin inspects and repairs a store without a host, for an operator who can reach only the database.
+// Hosts may be running, and notice its changes to the queue within about 10 seconds. It is safe for
 // concurrent use.
 //
 // Its methods are like those of [Admin]. The error wraps [ErrNoHost] if the store has no trace of the kind,
 // and [ErrConfig] if the store is sealed.
 type StoreAdmin struct {
-	// Store must be a [TxStore] and a [QueueAdmin].
+	// Store must be a [Scanner]. For the methods that concern the queue, it must be a [TxStore] and a [QueueAdmin].
 	Store Store
 }
 
+var errNilStore = fmt.Errorf("%w: nil Store", ErrConfig)
+
 // Stats returns the kinds that have rows in the queue, a registered replica or a pause, sorted by name.
-// It sets Kind, Store, Paused, and the fields that describe the queue.
+// It sets Kind, Store, Paused, Replicas, and the fields that describe the queue.
 func (a StoreAdmin) Stats(ctx context.Context) ([]Stats, error) {
 	kinds, err := a.kinds(ctx)
 	if err != nil {
@@ -38,6 +41,62 @@ func (a StoreAdmin) Stats(ctx context.Context) ([]Stats, error) {
 		}
 	}
 	return all, nil
+}
+
+// Get is like [Admin.Get]. It sets only the State of the result.
+func (a StoreAdmin) Get(ctx context.Context, kind, key string) (Snapshot, error) {
+	r, err := a.do(ctx, admin.GetEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return Snapshot(r.Snapshot), err
+}
+
+// Erase is like [Admin.Erase]. A running host cannot commit the state that it still has, but its views may show
+// that state for 2 more seconds. As after [StoreAdmin.Drop], it may start a message that it has already taken, which
+// cannot commit either. The error wraps [ErrIncomplete] if updates of the key overtake the erasure until ctx ends.
+func (a StoreAdmin) Erase(ctx context.Context, kind, key string) (found bool, err error) {
+	r, err := a.do(ctx, admin.EraseEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return r.Count > 0, err
+}
+
+// NeedsUpgrade reports whether the store has the old format; see [Admin.UpgradeStore].
+func (a StoreAdmin) NeedsUpgrade(ctx context.Context) (bool, error) {
+	old, err := a.oldFormat(ctx)
+	if err != nil {
+		return false, fmt.Errorf("entity: %s: %w", admin.FormatEvent, err)
+	}
+	return old != nil, nil
+}
+
+// UpgradeStore is like [Admin.UpgradeStore] for this store. It cannot detect the hosts of a release without
+// UpgradeStore, so stop those first. Running hosts switch within a minute.
+func (a StoreAdmin) UpgradeStore(ctx context.Context) (changed bool, err error) {
+	old, err := a.oldFormat(ctx)
+	if old != nil {
+		err = old.Upgrade(ctx)
+	}
+	if err != nil {
+		return false, fmt.Errorf("entity: %s: %w", admin.FormatEvent, err)
+	}
+	return old != nil, nil
+}
+
+// oldFormat returns the format of the store, or nil unless that is the old one.
+func (a StoreAdmin) oldFormat(ctx context.Context) (*store.Format, error) {
+	if a.Store == nil {
+		return nil, errNilStore
+	}
+	records := store.WithTimeout(swapBackend{a.Store, store.OwnKind}, store.DefaultTimeout)
+	id, err := store.ReadID(ctx, records)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	if err := id.Usable(); err != nil || id.Name == "" { // the first host will choose the current format
+		return nil, err
+	}
+	format, err := store.LoadFormat(ctx, records)
+	if err != nil || format.Current() {
+		return nil, err
+	}
+	return format, nil
 }
 
 // Pending is like [Admin.Pending]. It lacks the errors that only a host remembers.
@@ -106,44 +165,57 @@ func (a StoreAdmin) do(ctx context.Context, event string, q admin.Request) (r ad
 	return r, nil
 }
 
-// open opens the queue of a kind as its host does, and starts nothing.
+// open opens a kind as its host does, and starts nothing.
 func (a StoreAdmin) open(ctx context.Context, kind string) (admin.Direct, error) {
-	tx, ok := a.Store.(TxStore)
-	if !ok {
-		return admin.Direct{}, fmt.Errorf("%w: Store of type %T has no queue", ErrConfig, a.Store)
+	if a.Store == nil {
+		return admin.Direct{}, errNilStore
 	}
-	o := options{name: kind, store: tx, txStore: tx, storeTimeout: store.DefaultTimeout}
+	o := options{name: kind, store: a.Store, storeTimeout: store.DefaultTimeout}
+	o.txStore, _ = a.Store.(TxStore)
 	m, err := newStoreMode(ctx, o, new(node), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return admin.Direct{}, err
 	}
-	return admin.Direct{Queue: m.rows, Client: m.queue, Records: m.ownRecords(), Delayed: o.listDelayed, CheckKind: a.checkKind}, nil
+	return admin.Direct{
+		States: m.client, Requests: m.requestTable, Pages: m.pages,
+		Queue: m.rows, Client: m.queue, Records: m.ownRecords(), Delayed: o.listDelayed,
+		CheckKind: a.checkKind, Replicas: a.replicas,
+	}, nil
 }
 
 func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
-	s := Stats{Kind: kind, Store: true}
-	if _, queues := a.Store.(TxStore); !queues {
-		return s, nil
-	}
 	d, err := a.open(ctx, kind)
 	if err != nil {
-		return s, err
+		return Stats{}, err
 	}
-	b, err := d.Queue.Measure(ctx)
-	if err != nil {
-		return s, fmt.Errorf("%w: %v", ErrStore, err)
+	s := Stats{Kind: kind, Store: true}
+	if d.Queue != nil {
+		if s, err = outbox.MeasureKind(ctx, d.Queue, d.Records, kind); err != nil {
+			return Stats{}, err
+		}
 	}
-	s.Messages, s.OldestMessage = b.Messages, b.OldestMessage
-	s.LateAlarms, s.OldestAlarm = b.LateAlarms, b.OldestAlarm
-	s.Parked, s.Undeliverable = b.Parked, b.Undeliverable
-	s.Paused, _, err = store.ReadPause(ctx, d.Records, kind)
+	s.Replicas, err = a.replicas(ctx, kind)
 	return s, err
+}
+
+// replicas counts the registered replicas that host a kind. Some may have died.
+func (a StoreAdmin) replicas(ctx context.Context, kind string) (n int, _ error) {
+	record, _, err := a.Store.Load(ctx, roster.Kind, roster.Key)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	for _, e := range roster.Parse(record).Entries {
+		if slices.Contains(e.Kinds, kind) {
+			n++
+		}
+	}
+	return n, nil
 }
 
 // kinds returns the kinds of [StoreAdmin.Stats].
 func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
 	if a.Store == nil {
-		return nil, fmt.Errorf("%w: nil Store", ErrConfig)
+		return nil, errNilStore
 	}
 	if l, ok := a.Store.(LeaseStore); ok {
 		if kinds, err = l.Kinds(ctx); err != nil {
@@ -168,6 +240,11 @@ func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
 
 // checkKind keeps the pause of a mistyped name from succeeding while the real kind runs on.
 func (a StoreAdmin) checkKind(ctx context.Context, kind string) error {
+	if q, ok := a.Store.(QueueAdmin); ok { // only a LeaseStore lists its kinds
+		if rows, _ := q.Pending(ctx, kind, 1); len(rows) > 0 { // the next step reports a store that fails
+			return nil
+		}
+	}
 	kinds, err := a.kinds(ctx)
 	if err != nil || slices.Contains(kinds, kind) {
 		return err

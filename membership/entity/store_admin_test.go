@@ -59,3 +59,42 @@ func TestStoreAdminRefusals(t *testing.T) {
 		}
 	}
 }
+
+// The call has read the old balance before the erasure, and commits after it.
+func TestRunningCallCannotUndoADirectErasure(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		direct := entity.StoreAdmin{Store: s}
+		b.deposit("k", 100, 100)
+		b.slowDeposits(time.Second)
+		time.AfterFunc(time.Second/2, func() {
+			if found, err := direct.Erase(t.Context(), "account", "k"); !found || err != nil {
+				t.Errorf("Erase = %t, %v, want true", found, err)
+			}
+			if got, err := direct.Get(t.Context(), "account", "k"); got.State != nil || err != nil {
+				t.Errorf("Get = %+v, %v, want no state", got, err)
+			}
+		})
+		b.deposit("k", 1, 1)
+	})
+}
+
+func TestStoreAdminErasesAKeyOfAStoreWithoutAQueue(t *testing.T) {
+	type plainStore interface {
+		entity.Store
+		entity.Scanner
+	}
+	ctx, memory := t.Context(), storetest.NewMemory()
+	direct := entity.StoreAdmin{Store: struct{ plainStore }{memory}}
+	version := testenv.Must(memory.Swap(ctx, "plain", "k", 0, []byte{1}))
+	for _, want := range []bool{true, false} {
+		if got, err := direct.Get(ctx, "plain", "k"); (got.State != nil) != want || err != nil {
+			t.Errorf("Get = %+v, %v, want a state: %t", got, err, want)
+		}
+		if found, err := direct.Erase(ctx, "plain", "k"); found != want || err != nil {
+			t.Errorf("Erase = %t, %v, want %t", found, err, want)
+		}
+	}
+	if _, err := memory.Swap(ctx, "plain", "k", version, []byte{2}); !errors.Is(err, entity.ErrConflict) {
+		t.Errorf("the write of a stale host got %v, want ErrConflict", err)
+	}
+}

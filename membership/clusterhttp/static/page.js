@@ -35,7 +35,7 @@ const labels = {
 };
 
 // queueProblems has the types of problems that a kind's queue explains.
-const queueProblems = ['parked', 'backlog', 'paused', 'undeliverable'];
+const queueProblems = ['parked', 'backlog', 'paused', 'undeliverable', 'unserved'];
 
 // rowStates maps the state of a message or an alarm to the state that has its color.
 const rowStates = { parked: 'down', failing: 'suspect', waiting: '', running: '', postponed: 'stopped' };
@@ -222,15 +222,17 @@ async function openQueue(kind) {
 
 function kindRow(k) {
   const latest = k.history.at(-1), replied = k.hosts + k.draining + k.without_store > 0;
+  const hostless = k.from_store && !replied && k.unknown === 0; // only its queue is known
   const measured = latest && Date.parse(now.surveyed) - Date.parse(latest.time) < 1000;
   return {
     key: k.kind, state: worst(now.problems.filter(p => p.kind === k.kind)), terms: [k.kind],
     cells: [
-      td => opener(td, k.kind, k.kind), list(some(k.hosts, 'serving'), some(k.draining, 'drained'), some(k.without_store, 'without a store'), some(k.unknown, 'unknown')),
-      replied ? list(...counts(k), some(k.moving, 'moving')) : 'unknown',
-      !replied ? 'unknown' : !measured ? 'measuring' : list(number(latest.calls_per_s) + ' calls/s', some(latest.failures_per_s, 'failure/s', 'failures/s'),
+      td => opener(td, k.kind, k.kind), list(some(k.hosts, 'serving'), some(k.draining, 'drained'), some(k.without_store, 'without a store'), some(k.unknown, 'unknown'),
+        some(k.separated, 'separated')),
+      replied ? list(...counts(k), some(k.moving, 'moving')) : hostless && !k.separated ? 'in the store' : 'unknown',
+      hostless && !k.separated ? 'none' : !replied ? 'unknown' : !measured ? 'measuring' : list(number(latest.calls_per_s) + ' calls/s', some(latest.failures_per_s, 'failure/s', 'failures/s'),
         k.mean_ns && 'mean ' + duration(k.mean_ns), k.slowest_ns && 'slowest ' + duration(k.slowest_ns)),
-      replied ? backlog(k) : 'unknown', td => graph(td, k.history),
+      replied || k.from_store ? backlog(k) : 'unknown', td => graph(td, k.history),
     ],
   };
 }

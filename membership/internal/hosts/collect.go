@@ -15,6 +15,7 @@ type MemberStats[S any] struct {
 	Error    string
 
 	StoreHealthUnknown bool
+	Unhosted           []S
 }
 
 // A StatsFunc requests the statistics of a connected member.

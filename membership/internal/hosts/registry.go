@@ -34,6 +34,8 @@ type Registry[S any] struct {
 	mu      sync.Mutex
 	entries []entry[S]   // elements are never overwritten, so readers need no copy
 	closed  map[string]S // the counters of the hosts that have closed, by kind
+
+	unhosted map[string][]S // by the kind of the host that has measured them
 }
 
 type entry[S any] struct {
@@ -45,7 +47,7 @@ type entry[S any] struct {
 // describe. The function plus returns s with the given counters added, and with their kind if
 // s is the zero value.
 func NewRegistry[S any](kind func(S) string, plus func(s, counters S) S) *Registry[S] {
-	return &Registry[S]{kind: kind, plus: plus, closed: make(map[string]S)}
+	return &Registry[S]{kind: kind, plus: plus, closed: make(map[string]S), unhosted: make(map[string][]S)}
 }
 
 // Add registers h, whose statistics the function stats returns.
@@ -101,6 +103,29 @@ func (r *Registry[S]) Totals() []S {
 		totals[kind] = r.plus(s, totals[kind])
 	}
 	return slices.SortedFunc(maps.Values(totals), r.compare)
+}
+
+// SetUnhosted replaces the queues of other kinds that the host of a kind has measured.
+func (r *Registry[S]) SetUnhosted(kind string, queues []S) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(queues) == 0 {
+		delete(r.unhosted, kind)
+		return
+	}
+	r.unhosted[kind] = queues
+}
+
+// Unhosted returns the queues of [Registry.SetUnhosted], sorted by kind. Of those that several hosts have
+// measured, it returns one.
+func (r *Registry[S]) Unhosted() (all []S) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, queues := range r.unhosted {
+		all = append(all, queues...)
+	}
+	slices.SortFunc(all, r.compare)
+	return slices.CompactFunc(all, func(a, b S) bool { return r.compare(a, b) == 0 })
 }
 
 func (r *Registry[S]) load() []entry[S] {

@@ -2,28 +2,59 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Direct answers the requests about one kind's queue from the store alone, through the parts that a
-// [Host] in store mode uses.
+// longestLease exceeds the lease of a host whose store is slow.
+const longestLease = time.Minute
+
+// errLeased reports rows that are deleted, but that a host has taken.
+var errLeased = fmt.Errorf("%w: the rows are deleted, but a host that is out of reach has taken one, and may still start its handler", protocol.ErrIncomplete)
+
+// A Direct answers the requests about one kind from the store alone, through the parts that a [Host] in
+// store mode uses.
 type Direct struct {
+	States   *store.Client
+	Requests *store.Requests
+	Pages    Pages
+
+	// These are nil if the store has no queue.
 	Queue   *queue.Queue
 	Client  *store.QueueClient
 	Records store.Backend // of store.OwnKind
+
 	Delayed func(ctx context.Context, limit int) ([]store.Message, error)
 
 	// CheckKind returns an error unless a kind exists.
 	CheckKind func(ctx context.Context, kind string) error
+
+	// Replicas counts the registered replicas that host a kind.
+	Replicas func(ctx context.Context, kind string) (int, error)
+
+	// DropsCheckLeases makes a drop fail with ErrIncomplete if a host has taken its row.
+	DropsCheckLeases bool
 }
 
 // Do is like [Client.Do].
 func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err error) {
 	if err := q.validate(event); err != nil {
 		return r, err
+	}
+	switch event {
+	case GetEvent:
+		return d.get(ctx, q)
+	case EraseEvent:
+		return d.erase(ctx, q)
+	}
+	if d.Queue == nil {
+		return r, fmt.Errorf("%w: the Store has no queue", protocol.ErrConfig)
 	}
 	if err := d.CheckKind(ctx, q.Kind); err != nil {
 		return r, err
@@ -35,18 +66,71 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 		r.Pending, err = d.delayed(ctx, q)
 	case RetryEvent:
 		r.Found, err = d.repair(ctx, q, d.Client.Retry)
-	case DropEvent:
-		r.Found, err = d.repair(ctx, q, d.Client.Drop)
+	case DropEvent, DropMessagesEvent:
+		r, err = d.drop(ctx, event, q)
 	case RetryAllEvent:
 		r.Count, err = d.Queue.RetryFailed(ctx)
-	case DropMessagesEvent:
-		r.Count, err = d.Client.DropMessages(ctx, q.Kind, string(q.Key))
 	case PauseEvent, ResumeEvent:
 		err = store.WritePause(ctx, d.Records, q.Kind, event == PauseEvent)
 	default:
 		err = transport.ErrNoHandler
 	}
 	return r, err
+}
+
+func (d Direct) get(ctx context.Context, q Request) (r Reply, _ error) {
+	record, err := d.read(ctx, q)
+	if len(record.State) > 0 {
+		r.Snapshot.State = record.State
+	}
+	return r, err
+}
+
+// read returns the record of a key. Unless that exists, it checks the kind.
+func (d Direct) read(ctx context.Context, q Request) (store.Record, error) {
+	record, err := d.States.Read(ctx, string(q.Key))
+	if err == nil && record.Version == 0 {
+		err = d.CheckKind(ctx, q.Kind)
+	}
+	return record, err
+}
+
+// drop deletes one row, or the messages to a key.
+func (d Direct) drop(ctx context.Context, event string, q Request) (r Reply, err error) {
+	var taken []store.Row
+	if d.DropsCheckLeases {
+		if taken, err = d.taken(ctx, q.Kind); err != nil {
+			return r, err
+		}
+	}
+	dropped := func(row store.Row) bool { return row.ID == q.Name }
+	if event == DropEvent {
+		r.Found, err = d.repair(ctx, q, d.Client.Drop)
+	} else {
+		dropped = func(row store.Row) bool { return row.Key == string(q.Key) && !row.IsAlarm() }
+		r.Count, err = d.Client.DropMessages(ctx, q.Kind, string(q.Key))
+	}
+	if err == nil && slices.ContainsFunc(taken, dropped) {
+		err = errLeased
+	}
+	return r, err
+}
+
+// taken returns the rows that hosts may be about to run. It must precede a deletion, which removes the
+// leases too.
+func (d Direct) taken(ctx context.Context, kind string) ([]store.Row, error) {
+	if !d.Queue.HasLeases() {
+		return nil, nil
+	}
+	replicas, err := d.Replicas(ctx, kind)
+	if err != nil {
+		return nil, err
+	}
+	rows, _, err := d.Queue.Held(ctx, store.HeldQuery{Within: longestLease, Unleased: replicas > 0})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+	}
+	return rows, nil
 }
 
 func (d Direct) pending(ctx context.Context, q Request) (list []Pending, _ error) {

@@ -92,13 +92,19 @@ func (g *Gateway) handle(s *genserver.Server, event string, forward forwarder, l
 		}
 		allKinds := q.Kind == "" || event == EraseEvent && !q.AtOwner
 		switch {
+		case q.Local && q.Unhosted:
+			return g.serveUnhosted(ctx, event, q)
 		case q.Local && allKinds:
 			return g.serveAll(ctx, q, local)
 		case q.Local:
 			return g.serveLocal(ctx, q, local)
 		}
 		q.Local = true
-		return forward(ctx, event, q)
+		r, err := forward(ctx, event, q)
+		if g.needsStore(event, q, r, err) {
+			return g.toStores(ctx, event, q, r, err)
+		}
+		return r, err
 	}
 	genserver.Handle(s, event, func(ctx context.Context, from genserver.From, q Request) (Reply, error) {
 		return genserver.Async(ctx, from, func(ctx context.Context) (Reply, error) {

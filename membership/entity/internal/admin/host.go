@@ -49,6 +49,9 @@ type Host struct {
 	StoreID string
 	Format  *store.Format
 
+	// OpenKind opens another kind of that store. It is nil if StoreID is empty.
+	OpenKind func(ctx context.Context, kind string) (Direct, error)
+
 	// Delayed returns the next delayed messages to the kind.
 	Delayed func(ctx context.Context, limit int) ([]store.Message, error)
 

@@ -69,6 +69,7 @@ type Request struct {
 
 	At int64 `cbor:"13,keyasint,omitempty"` // when the gateway received a pause or a resumption, in Unix microseconds
 
+	Unhosted bool `cbor:"18,keyasint,omitempty"` // no host of the kind is ready, so the receiver uses its own stores
 	Confirms bool `cbor:"19,keyasint,omitempty"` // the row of a drop has been deleted
 
 	Cursor []byte        `cbor:"20,keyasint,omitempty"` // of a page of the store

@@ -20,12 +20,6 @@ func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Repl
 	return g.toAll(ctx, event, q)
 }
 
-// followsStore reports whether a host that is down learns of an event without a request.
-func (g *Gateway) followsStore(id, event, kind string) bool {
-	switches := event == PauseEvent || event == ResumeEvent
-	return switches && g.cluster.State().Registered && g.router(kind).Placement().Down[id].Stored()
-}
-
 func (h *Host) handlePause(ctx context.Context, q Request) (Reply, error) {
 	return Reply{}, h.setPaused(ctx, true, q.At)
 }

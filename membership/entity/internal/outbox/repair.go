@@ -9,18 +9,25 @@ import (
 
 // This file holds an operator's requests to the outbox of a host in store mode.
 
-// listedKinds returns the kinds whose rows this host shows to an operator.
+// listedKinds returns the kinds whose rows this host shows to an operator: its own, and those whose hosts
+// cannot, because they lack this store.
 func (o *Store) listedKinds(reader bool) []string {
-	kinds := slices.DeleteFunc(o.unhostedKinds(), o.hasHost) // the set is revised only every few seconds
+	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.Obstacle(store.Message{Kind: kind}) == nil })
 	if reader {
 		kinds = append(kinds, o.Kind)
 	}
 	return kinds
 }
 
-// lists reports whether a row belongs to one of the listed kinds.
+// lists reports whether this host may change a row. Scripts for earlier releases name the sender's kind
+// for any row that has no host.
 func (o *Store) lists(ctx context.Context, id string, reader bool) (bool, error) {
-	for _, kind := range o.listedKinds(reader) {
+	// The set is revised only every few seconds.
+	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.checkHost(kind) == nil })
+	if reader {
+		kinds = append(kinds, o.Kind)
+	}
+	for _, kind := range kinds {
 		if has, err := o.client.Has(ctx, kind, id); has || err != nil {
 			return has, err
 		}

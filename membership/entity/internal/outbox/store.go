@@ -3,9 +3,10 @@ package outbox
 import (
 	"context"
 	"errors"
-	"sync"
+	"fmt"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
@@ -25,27 +26,27 @@ type Store struct {
 	router   *route.Router // of the host's kind
 	queue    *queue.Queue
 	client   *store.QueueClient
+	records  store.Backend // of store.OwnKind
 	storeID  string
 	warnings flow.Throttle
-
-	// unhosted holds the kinds without a host whose rows this host counts, each with the time of the
-	// last warning.
-	mu       sync.Mutex
-	unhosted map[string]time.Time
+	unhosted unhostedKinds
 }
 
 // NewStore returns the outbox for a store's queue. It supplies the Reporter of c.
-func NewStore(c scheduler.Config, client *store.QueueClient) *Store {
+func NewStore(c scheduler.Config, client *store.QueueClient, records store.Backend) *Store {
 	c.Reporter = dispatch.NewReporter(c.Config)
 	return &Store{
 		Config: c.Config, Reporter: c.Reporter, Scheduler: scheduler.New(c),
-		router: c.Routes.Router(c.Kind), queue: c.Queue, client: client, storeID: c.StoreID, unhosted: make(map[string]time.Time),
+		router: c.Routes.Router(c.Kind), queue: c.Queue, client: client, records: records, storeID: c.StoreID,
 	}
 }
 
 // Run implements [Outbox].
 func (o *Store) Run() {
-	go o.MeasureBacklog(o.measure)
+	go func() {
+		o.MeasureBacklog(o.measure)
+		o.router.Cluster().ReportUnhosted(o.Kind, nil)
+	}()
 	o.Scheduler.Run()
 }
 
@@ -62,25 +63,43 @@ func (o *Store) Sent(messages []store.Message) {
 			o.Scheduler.Sent(p, m)
 			continue
 		}
-		o.noteUnhosted(m.Kind)
-		if errors.Is(cause, protocol.ErrNoHost) && o.router.Cluster().State().Registered {
-			continue // its replicas may be separated or restarting, and a row that waits for long is reported
+		if !o.queue.HasLeases() { // the store cannot list its kinds
+			o.unhosted.add(m.Kind)
 		}
-		if o.warnings.Allow(time.Second) {
+		// A host may be restarting, or separated. Rows that keep waiting are logged when they are measured.
+		if !errors.Is(cause, protocol.ErrNoHost) && o.warnings.Allow(time.Second) {
 			o.Log.Warn("entity message waits for a host that has this Store",
 				"to", m.Kind, "key", m.Key, "method", m.Method, "id", m.ID, "cause", cause)
 		}
 	}
 }
 
-// measure also counts the rows that no other host would.
+// MeasureKind returns the statistics that a store has of any kind, without a host of it. Records is the
+// backend of store.OwnKind.
+func MeasureKind(ctx context.Context, q *queue.Queue, records store.Backend, kind string) (membership.EntityStats, error) {
+	b, err := q.MeasureKind(ctx, kind)
+	if err != nil {
+		return membership.EntityStats{}, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+	}
+	paused, _, err := store.ReadPause(ctx, records, kind)
+	return membership.EntityStats{
+		Kind: kind, Store: true, Paused: paused,
+		Messages: b.Messages, OldestMessage: b.OldestMessage,
+		LateAlarms: b.LateAlarms, OldestAlarm: b.OldestAlarm,
+		Parked: b.Parked, Undeliverable: b.Undeliverable,
+	}, err
+}
+
+// measure returns the backlog of the host's kind, and reports those of the kinds without a host.
 func (o *Store) measure() (store.Backlog, error) {
 	ctx, cancel := context.WithTimeout(o.Life, o.StoreTimeout)
 	defer cancel()
 	b, err := o.queue.Measure(ctx)
-	if err == nil {
-		o.AddWaits(&b)
-		o.addUnhosted(ctx, &b)
+	if err != nil {
+		o.router.Cluster().ReportUnhosted(o.Kind, nil) // the last counts would pass for current ones
+		return b, err
 	}
-	return b, err
+	o.AddWaits(&b)
+	o.router.Cluster().ReportUnhosted(o.Kind, o.measureUnhosted(ctx))
+	return b, nil
 }

@@ -5,14 +5,16 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// This file reports the rows of kinds that have no host, as after a release has renamed a kind. A
-// host counts those to which it has sent, and one host of the store counts all others.
+// This file measures the queues of the kinds that have no host in the ring, as when a worker is stopped
+// or separated, or a release has renamed a kind. One host of the store does so for all of them.
 
 const (
 	// unhostedGrace is the age at which such rows are logged. A restart leaves a kind without a host too.
@@ -22,10 +24,7 @@ const (
 	unhostedInterval = 5 * time.Minute
 )
 
-// hasHost reports whether a host of a kind takes rows from this host's store.
-func (o *Store) hasHost(kind string) bool { return o.checkHost(kind) == nil }
-
-// checkHost returns the reason that hasHost is false, or nil.
+// checkHost returns the reason that no host of a kind takes rows from this host's store, or nil.
 func (o *Store) checkHost(kind string) error {
 	return o.Routes.Router(kind).Placement().CheckStore(o.storeID)
 }
@@ -39,21 +38,6 @@ func (o *Store) Obstacle(m store.Message) error {
 	return err
 }
 
-// noteUnhosted makes the host count the rows of a kind, until that has a host or no rows.
-func (o *Store) noteUnhosted(kind string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if _, known := o.unhosted[kind]; !known {
-		o.unhosted[kind] = time.Time{}
-	}
-}
-
-func (o *Store) unhostedKinds() []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.Collect(maps.Keys(o.unhosted))
-}
-
 // inspectsQueue reports whether this is the host that looks for kinds without one: the owner of the
 // empty key, in the first kind that has a host of the store.
 func (o *Store) inspectsQueue() bool {
@@ -63,7 +47,7 @@ func (o *Store) inspectsQueue() bool {
 	}
 	for _, m := range cluster.Members() {
 		for _, kind := range m.EntityKinds() {
-			if kind < o.Kind && o.hasHost(kind) {
+			if kind < o.Kind && o.checkHost(kind) == nil {
 				return false
 			}
 		}
@@ -71,56 +55,98 @@ func (o *Store) inspectsQueue() bool {
 	return true
 }
 
-// addUnhosted adds the rows of the kinds without a host to b, and logs those that are old.
-func (o *Store) addUnhosted(ctx context.Context, b *store.Backlog) {
-	if o.inspectsQueue() {
+// measureUnhosted returns the host's part of membership.Cluster.Unhosted.
+func (o *Store) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
+	inspects := o.inspectsQueue()
+	if inspects {
 		kinds, err := o.queue.Kinds(ctx)
 		o.LogQueueFailure(err)
-		for _, kind := range kinds {
-			o.noteUnhosted(kind)
-		}
+		o.unhosted.add(kinds...)
 	}
-	for _, kind := range o.unhostedKinds() {
-		var other store.Backlog
+	responsible := inspects || !o.queue.HasLeases() // without leases, only its senders know of a kind
+	for _, kind := range o.unhosted.list() {
 		cause := o.checkHost(kind)
-		if kind != o.Kind && cause != nil {
-			var err error
-			if other, err = o.client.Backlog(ctx, kind); err != nil {
-				continue
-			}
+		if !responsible || kind == o.Kind || cause == nil {
+			o.unhosted.remove(kind)
+			continue
 		}
-		b.Messages += other.Messages
-		b.LateAlarms += other.LateAlarms
-		b.OldestMessage = max(b.OldestMessage, other.OldestMessage)
-		b.OldestAlarm = max(b.OldestAlarm, other.OldestAlarm)
-		if o.updateUnhosted(kind, other) {
-			o.Log.Warn("entity messages or alarms wait for "+awaited(cause),
-				"to", kind, "messages", other.Messages, "alarms", other.LateAlarms, "oldest", max(other.OldestMessage, other.OldestAlarm),
-				"cause", cause)
+		q, err := o.measureKind(ctx, kind)
+		switch {
+		case err != nil:
+			o.LogQueueFailure(err)
+		case q.Messages+q.LateAlarms+q.Parked == 0:
+			o.unhosted.remove(kind)
+		default:
+			queues = append(queues, q)
+			o.warnOfWait(q, cause)
 		}
 	}
+	return queues
 }
 
-// awaited completes a log message about waiting rows, given the error of checkHost.
-func awaited(cause error) string {
+func (o *Store) measureKind(ctx context.Context, kind string) (membership.EntityStats, error) {
+	q, err := MeasureKind(ctx, o.queue, o.records, kind)
+	for _, r := range o.router.Cluster().Separated() {
+		if slices.Contains(r.Kinds, kind) {
+			q.Replicas++
+		}
+	}
+	return q, err
+}
+
+// warnOfWait logs the old rows of a kind that no replica hosts, given the error of checkHost.
+func (o *Store) warnOfWait(q membership.EntityStats, cause error) {
+	oldest := max(q.OldestMessage, q.OldestAlarm)
+	if q.Replicas > 0 || oldest < unhostedGrace || !o.unhosted.allowWarning(q.Kind) {
+		return
+	}
+	awaited := "a host that has this Store"
 	if errors.Is(cause, protocol.ErrNoHost) {
-		return "a kind that has no host"
+		awaited = "a kind that has no host"
 	}
-	return "a host that has this Store"
+	o.Log.Warn("entity messages or alarms wait for "+awaited,
+		"to", q.Kind, "messages", q.Messages, "alarms", q.LateAlarms, "oldest", oldest, "cause", cause)
 }
 
-// updateUnhosted forgets a kind that has no stranded rows, and reports whether to warn about another.
-func (o *Store) updateUnhosted(kind string, stranded store.Backlog) (warn bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if stranded.Messages+stranded.LateAlarms == 0 {
-		delete(o.unhosted, kind)
+// unhostedKinds is the set of kinds whose queues a host measures in addition to its own. The zero value is
+// empty, and is safe for concurrent use.
+type unhostedKinds struct {
+	mu     sync.Mutex
+	warned map[string]time.Time // zero before the first warning
+}
+
+func (u *unhostedKinds) add(kinds ...string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.warned == nil {
+		u.warned = make(map[string]time.Time)
+	}
+	for _, kind := range kinds {
+		if _, known := u.warned[kind]; !known {
+			u.warned[kind] = time.Time{}
+		}
+	}
+}
+
+func (u *unhostedKinds) remove(kind string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.warned, kind)
+}
+
+func (u *unhostedKinds) list() []string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Collect(maps.Keys(u.warned))
+}
+
+// allowWarning reports whether a warning about a kind in the set is due, and if so counts it as given.
+func (u *unhostedKinds) allowWarning(kind string) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if time.Since(u.warned[kind]) < unhostedInterval {
 		return false
 	}
-	old := max(stranded.OldestMessage, stranded.OldestAlarm) >= unhostedGrace
-	if !old || time.Since(o.unhosted[kind]) < unhostedInterval {
-		return false
-	}
-	o.unhosted[kind] = time.Now()
+	u.warned[kind] = time.Now()
 	return true
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -19,8 +20,13 @@ const (
 	currentFormat = "2"
 )
 
-// formatInterval is the time between two reads of an old format.
-const formatInterval = time.Minute
+const (
+	// formatInterval is the time between two reads of an old format.
+	formatInterval = time.Minute
+
+	// reminderInterval is the time between two warnings about it.
+	reminderInterval = 24 * time.Hour
+)
 
 // A Format tells a host what it may write. The old format has only data that hosts up to commit 1885cef
 // understand. Hosts always read both, so they need not learn of an upgrade at the same time.
@@ -57,18 +63,24 @@ func (f *Format) Name() string {
 	return "old"
 }
 
-// Follow reads the format until it is current or ctx is done. An operator's request misses a host that is
-// starting, or that cannot be reached. Follow returns at once if f is nil.
-func (f *Format) Follow(ctx context.Context) {
+// Follow reads the format until it is current or ctx is done, and logs a reminder meanwhile. An operator's
+// request misses a host that is starting, or that cannot be reached. Follow returns at once if f is nil.
+func (f *Format) Follow(ctx context.Context, log *slog.Logger) {
+	var reminded time.Time
 	for f != nil && !f.Current() {
+		if time.Since(reminded) >= reminderInterval {
+			log.Warn("entity store has the old format, in which a restore changes the IDs of messages; " +
+				"once you will not roll back, run clusterluck entity upgrade-store")
+			reminded = time.Now()
+		}
 		select {
 		case <-time.After(formatInterval):
 		case <-ctx.Done():
 			return
 		}
 		// After a failure the old format stays in use, which is always safe.
-		if r, err := readFormat(ctx, f.records); err == nil && string(r.State) == currentFormat {
-			f.current.Store(true)
+		if r, err := readFormat(ctx, f.records); err == nil && string(r.State) == currentFormat && !f.current.Swap(true) {
+			log.Info("entity store now has the current format")
 		}
 	}
 }

@@ -1,0 +1,95 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// keepAllRequests takes the place of the kind's KeepRequests, which only its hosts know. It shortens no ID's life.
+const keepAllRequests = 100 * 365 * 24 * time.Hour
+
+// erase is like [Host.erase], but cannot stop the key's entity. Its commit changes the key's version, so a host that
+// still has the state cannot write it again. If that host commits first, erase starts over.
+func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
+	if _, err := d.read(ctx, q); err != nil {
+		return r, err
+	}
+	e := erasure{Direct: d, kind: q.Kind, key: string(q.Key)}
+	var backoff flow.Backoff
+	err := e.attempt(ctx)
+	for errors.Is(err, protocol.ErrConflict) {
+		if !backoff.Wait(ctx, flow.PollMax, nil) {
+			return Reply{Count: e.count}, fmt.Errorf("%w: a host that is out of reach keeps updating the key; stop its calls, or connect to that host", protocol.ErrIncomplete)
+		}
+		err = e.attempt(ctx)
+	}
+	if err == nil && d.Queue != nil {
+		err = d.Queue.PruneErrors(ctx)
+	}
+	return Reply{Count: e.count}, err
+}
+
+// An erasure holds the results of the attempts to erase one key.
+type erasure struct {
+	Direct
+	kind, key string
+	count     int // of the messages and the state
+}
+
+func (e *erasure) attempt(ctx context.Context) error {
+	mode := &commit.Store{
+		Life: ctx, Kind: e.kind, Client: e.States, Requests: e.Requests, KeepRequests: keepAllRequests, Alarms: noSchedule{},
+		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
+	}
+	c := mode.Open(e.key, "", "", new(repair))
+	// The state is loaded before the messages go, so a commit that sends the key another one causes a conflict.
+	old, _, err := c.Load(ctx, commit.Latest, true)
+	if err != nil && !errors.Is(err, protocol.ErrBadState) { // unreadable metadata is replaced
+		return err
+	}
+	if err := e.dropMessages(ctx); err != nil {
+		return err
+	}
+	record, err := e.States.Read(ctx, e.key)
+	if err != nil || record.Version == 0 { // a write would only add the key's name
+		return err
+	}
+	next := old
+	next.State = nil
+	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})
+	if meta, _ := dedup.ParseMeta(record.Meta); meta.Document != (dedup.DocumentHash{}) {
+		next.Document = &store.Document{Force: true}
+		if err := e.Pages.EnableDocuments(ctx); err != nil {
+			return err
+		}
+	}
+	err = c.Erase(ctx, next)
+	if err == nil && len(old.State) > 0 {
+		e.count++
+	}
+	return err
+}
+
+func (e *erasure) dropMessages(ctx context.Context) error {
+	if e.Queue == nil {
+		return nil
+	}
+	n, err := e.Client.DropMessages(ctx, e.kind, e.key)
+	e.count += n
+	return err
+}
+
+// noSchedule is the [commit.Alarms] of a process that runs no alarms.
+type noSchedule struct{}
+
+func (noSchedule) Set(string, store.AlarmTime) {}
+
+func (noSchedule) Reset(string, store.AlarmTime) {}
