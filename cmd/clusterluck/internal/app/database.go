@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -91,8 +92,9 @@ func (e *Env) guestTool(ctx context.Context) (client.Tool, error) {
 }
 
 // OrInStore calls ask, which uses [Env.Ask]. If that reaches no replica of the command's database, and so
-// has sent nothing, it calls direct instead, with the context of [Env.DrainContext].
-func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(context.Context, *database.DB) error) error {
+// has sent nothing, it calls direct instead, with the context of [Env.DrainContext]. It also does so if ask
+// fails with one of the errors in unanswered.
+func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(context.Context, *database.DB) error, unanswered ...error) error {
 	if !e.AnyReplica() {
 		return ask()
 	}
@@ -104,10 +106,16 @@ func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(conte
 		}()
 	}
 	err := ask()
-	if !errors.Is(err, client.ErrNoReplica) || ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
+		return err
+	case errors.Is(err, client.ErrNoReplica):
+		e.Note("using the database directly, because %v", err)
+	case slices.ContainsFunc(unanswered, func(target error) bool { return errors.Is(err, target) }):
+		e.Note("using the database directly, because the replicas in reach cannot answer")
+	default:
 		return err
 	}
-	e.Note("using the database directly, because %v", err)
 	tool, err := e.Links.Tool(ctx, e)
 	if err != nil {
 		return err

@@ -124,6 +124,9 @@ func (c *Client) Close() { _ = c.tool.Close() }
 // Abort is like Close, but does not wait for pending casts or for the nodes.
 func (c *Client) Abort() { c.tool.Abort() }
 
+// Database returns the database of the node's replicas, or nil if the client has a cookie.
+func (c *Client) Database() *database.DB { return c.tool.Database }
+
 // Connected reports whether the connection is still open.
 func (c *Client) Connected() bool {
 	p, ok := c.tool.Peer(c.Node)

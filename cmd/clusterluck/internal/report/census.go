@@ -48,10 +48,53 @@ func (c Census) byKind() map[string][]hostStats {
 	return kinds
 }
 
-// Write prints a row for each kind and host, and the totals.
+// unhosted returns the queue of each kind that has no host in store mode, by kind.
+func (c Census) unhosted() map[string]membership.EntityStats {
+	queues := make(map[string]membership.EntityStats)
+	for _, m := range c {
+		for _, q := range m.Unhosted {
+			queues[q.Kind] = q
+		}
+	}
+	for _, h := range c.hosts() {
+		if h.Store {
+			delete(queues, h.Kind)
+		}
+	}
+	return queues
+}
+
+// WithStore modifies c by the result of entity.StoreAdmin.Stats, which is newer than the measurements of
+// the members. The kinds without a host go into a further element, which has no Node.
+func (c Census) WithStore(stored []membership.EntityStats) Census {
+	var unhosted []membership.EntityStats
+	for _, s := range stored {
+		hosted := false
+		for i := range c {
+			c[i].Unhosted = slices.DeleteFunc(slices.Clone(c[i].Unhosted), func(q membership.EntityStats) bool { return q.Kind == s.Kind })
+			for j, k := range c[i].Kinds {
+				if k.Kind == s.Kind && k.Store {
+					hosted = true
+					// The host's own values stay if they are greater, because it may use another store.
+					c[i].Kinds[j].Parked = max(k.Parked, s.Parked)
+					c[i].Kinds[j].Paused = k.Paused || s.Paused // a replica reads a pause only once it has work
+				}
+			}
+		}
+		if !hosted {
+			unhosted = append(unhosted, s)
+		}
+	}
+	if len(unhosted) == 0 {
+		return c
+	}
+	return append(c, membership.MemberEntities{Kinds: []membership.EntityStats{}, Unhosted: unhosted})
+}
+
+// Write prints a row for each kind and host, the totals, and a row for each kind without a host.
 func (c Census) Write(w io.Writer) error {
-	kinds, complete := c.byKind(), len(c.Missing()) == 0
-	if len(kinds) == 0 && complete {
+	kinds, unhosted, complete := c.byKind(), c.unhosted(), len(c.Missing()) == 0
+	if len(kinds)+len(unhosted) == 0 && complete {
 		_, err := fmt.Fprintln(w, "no member hosts entities")
 		return err
 	}
@@ -82,6 +125,9 @@ func (c Census) Write(w io.Writer) error {
 			row(t, "", nil)
 		}
 	}
+	for _, kind := range slices.Sorted(maps.Keys(unhosted)) {
+		grid.Row(cli.Line(kind), "-", "store", "-", "?", "-", "-", "-", strings.Join(unhostedNotes(unhosted[kind]), "; "))
+	}
 	if _, err := grid.WriteTo(w); err != nil {
 		return err
 	}
@@ -89,7 +135,7 @@ func (c Census) Write(w io.Writer) error {
 }
 
 // storedQueues returns the statistics of one host of each kind in store mode, because all report the same
-// queue. It prefers the host that has counted the most rows.
+// queue. It prefers the host that has counted the most rows. The kinds without a host follow.
 func (c Census) storedQueues() (queues []membership.EntityStats) {
 	rows := func(h hostStats) int {
 		if h.BacklogUnknown {
@@ -103,6 +149,10 @@ func (c Census) storedQueues() (queues []membership.EntityStats) {
 		if len(stored) > 0 {
 			queues = append(queues, slices.MaxFunc(stored, func(a, b hostStats) int { return rows(a) - rows(b) }).EntityStats)
 		}
+	}
+	unhosted := c.unhosted()
+	for _, kind := range slices.Sorted(maps.Keys(unhosted)) {
+		queues = append(queues, unhosted[kind])
 	}
 	return queues
 }

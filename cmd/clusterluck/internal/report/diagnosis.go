@@ -17,22 +17,24 @@ type Diagnosis struct {
 	Paused        []string       `json:"paused_kinds,omitempty"`
 	Undeliverable map[string]int `json:"undeliverable,omitempty"` // messages, by kind
 
+	Problems []clusterhttp.Problem `json:"problems,omitempty"` // all of them, including notices
+
 	failures, notes []string
 }
 
 // Diagnose returns the problems of a cluster with the given members.
 func (c Census) Diagnose(members []membership.Member) Diagnosis {
 	d := Diagnosis{Parked: make(map[string]int), Undeliverable: make(map[string]int)}
-	for _, p := range clusterhttp.Diagnose(members, c) {
-		line := p.Text
-		if p.Kind != "" { // it starts with the word "Kind", and not with an ID
-			line = strings.ToLower(line[:1]) + line[1:]
-		}
+	d.Problems = clusterhttp.Diagnose(members, c)
+	for _, p := range d.Problems {
+		line := lineOf(p)
 		lines := &d.notes
 		switch p.Type {
 		case "no-host":
 			d.Unhosted = append(d.Unhosted, p.Kind)
 			lines = &d.failures
+		case "unserved":
+			d.Unhosted = append(d.Unhosted, p.Kind)
 		case "store-fault":
 			d.StoreFaults = []string{line} // all kinds share it
 			lines = &d.failures
@@ -48,6 +50,43 @@ func (c Census) Diagnose(members []membership.Member) Diagnosis {
 		}
 	}
 	return d
+}
+
+func lineOf(p clusterhttp.Problem) string {
+	if p.Kind == "" { // it may start with an ID, whereas the others start with the word "Kind"
+		return p.Text
+	}
+	return strings.ToLower(p.Text[:1]) + p.Text[1:]
+}
+
+// AddOldFormat adds the notice of an unfinished upgrade, unless a host has reported that.
+func (d *Diagnosis) AddOldFormat() {
+	old := clusterhttp.Problem{
+		Type: "old-format", Severity: "notice",
+		Text: "the store has the old format; once you will not roll back, run clusterluck entity upgrade-store",
+	}
+	if !slices.ContainsFunc(d.Problems, func(p clusterhttp.Problem) bool { return p.Type == old.Type }) {
+		d.Problems = append(d.Problems, old)
+		d.notes = append(d.notes, old.Text)
+	}
+}
+
+// NotesBeside is like [Diagnosis.Notes], without the problems that the output of c.Write already shows.
+func (d Diagnosis) NotesBeside(c Census) []string {
+	notes := slices.Clone(d.notes)
+	for _, p := range d.Problems {
+		shown := false
+		switch p.Type {
+		case "parked", "paused", "undeliverable", "unserved", "withdrawn", "store-clock", "backlog-unknown":
+			shown = true
+		case "backlog": // in memory mode, the table has only the part of each host
+			shown = slices.ContainsFunc(c.storedQueues(), func(q membership.EntityStats) bool { return q.Kind == p.Kind })
+		}
+		if shown {
+			notes = slices.DeleteFunc(notes, func(line string) bool { return line == lineOf(p) })
+		}
+	}
+	return notes
 }
 
 // Failures describes the problems that make the cluster degraded.

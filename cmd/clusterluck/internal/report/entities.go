@@ -103,6 +103,17 @@ func hostNotes(k membership.EntityStats) []string {
 	return notes
 }
 
+// unhostedNotes describes a kind of which only the queue is known.
+func unhostedNotes(k membership.EntityStats) []string {
+	var notes noteList
+	note := notes.add
+	note(k.Replicas == 0, "no running host")
+	note(k.Replicas > 0, "%s out of reach", cli.Count(k.Replicas, "registered replica"))
+	note(k.Paused, "delivery is paused")
+	note(k.Undeliverable > 0, "undeliverable messages: %d", k.Undeliverable)
+	return notes
+}
+
 // queueNotes describes the messages and alarms that a host counts. Postponed ones have no age.
 func queueNotes(k membership.EntityStats) []string {
 	var notes noteList

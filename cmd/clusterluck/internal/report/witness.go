@@ -26,6 +26,7 @@ type Witness struct {
 	MissBy  []string          `json:"missed_by"` // the members that cannot reach it
 
 	Entities []membership.EntityStats `json:"entities,omitempty"`
+	Unhosted []membership.EntityStats `json:"unhosted,omitempty"`
 
 	State    membership.State
 	Listed   []membership.Member
@@ -79,6 +80,11 @@ func (w *Witness) Fetch(ctx context.Context) (err error) {
 	}
 	if w.Entities, err = EntitiesOf(ctx, w.Operator, w.State); err != nil {
 		return err
+	}
+	if w.State.UnhostedKinds > 0 {
+		if w.Unhosted, err = w.Operator.Unhosted(ctx); err != nil {
+			return err
+		}
 	}
 	w.Digest, w.Members = fmt.Sprintf("%016x", w.State.Digest), len(w.Listed)
 	for _, m := range w.Listed {

@@ -24,7 +24,10 @@ func NewEntityCommand(e *app.Env) *cobra.Command {
 		Short: "inspect, call and repair the entities of the whole cluster",
 		Long: `The entity commands cover all hosts. If the connected node hosts entities, it forwards the requests,
 so one reachable node is enough. Keys and states are user data: an observer's cookie can run only
-entity kinds.`,
+entity kinds.
+
+With --database, these commands work even if no host of the kind is in reach: kinds, get, erase,
+queue, retry, drop, pause, resume and upgrade-store. The others need a host.`,
 		Example: "  clusterluck entity kinds\n  clusterluck entity top\n  clusterluck entity get cart user:42",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -46,15 +49,18 @@ func newEntityGetCommand(e *app.Env) *cobra.Command {
 		Long: `get prints the committed state of a key as JSON, with byte strings in base64. If the JSON alone
 does not determine the state, state_cbor has its stored form. get does not activate the entity or
 wait for its handler. It exits 5 if the key has no state, but 6 if that may be in the memory of a
-host that is down.`,
+host that is down. If no host of the kind is in reach, get reads the store, and "host" is empty.`,
 		Example: "  clusterluck entity get cart user:42",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askStoreRepeatably(cmd.Context(), e, func(ctx context.Context, a storeAdmin) error {
 				s, err := a.Get(ctx, args[0], args[1])
-				if err != nil {
+				switch {
+				case err != nil:
 					return err
-				} else if len(s.State) == 0 {
+				case len(s.State) == 0 && s.Host == "":
+					return cli.Errorf(cli.ExitNotFound, "key %q of kind %s has no state", args[1], args[0])
+				case len(s.State) == 0:
 					return cli.Errorf(cli.ExitNotFound, "key %q of kind %s has no state; its host is %s", args[1], args[0], cli.Safe(s.Host))
 				}
 				return indented(*format).WriteJSON(e.Stdout, struct {
@@ -108,13 +114,19 @@ Put -- before a key or a request that starts with a dash.`,
 
 // askEntities is like [app.Env.Ask] for a request about entities.
 func askEntities(ctx context.Context, e *app.Env, f func(context.Context, entity.Admin) error) error {
-	return e.Ask(ctx, func(ctx context.Context, c *client.Client) error {
+	return askGateway(ctx, e, func(ctx context.Context, _ *client.Client, a entity.Admin) error { return f(ctx, a) })
+}
+
+// askGateway is like askEntities, and also passes the connection to f.
+func askGateway(ctx context.Context, e *app.Env, f func(context.Context, *client.Client, entity.Admin) error) error {
+	err := e.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		o, err := entityGateway(ctx, e, c)
-		if err != nil {
-			return err
+		if err == nil {
+			err = entityError(f(ctx, c, entity.Admin{Kernel: o.Kernel, Node: o.Node}))
 		}
-		return entityError(f(ctx, entity.Admin{Kernel: o.Kernel, Node: o.Node}))
+		return explainNoHost(ctx, c, err)
 	})
+	return explainNoReplica(err)
 }
 
 // entityError gives the error of a request about entities its exit code.
@@ -156,7 +168,7 @@ func entityGateway(ctx context.Context, e *app.Env, c *client.Client) (membershi
 			hosts = append(hosts, report.NewWitness(m.ID, m.Addr))
 		}
 	}
-	err = cli.Errorf(cli.ExitNotFound, "no live member hosts entities")
+	err = cli.Errorf(cli.ExitNotFound, "no live member hosts entities%.0w", entity.ErrNoHost)
 	for some := range slices.Chunk(hosts, gatewayProbes) {
 		report.QueryAll(ctx, c, some, e.Target.Timeout/3)
 		for _, w := range some {

@@ -9,7 +9,10 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
 func newEntityKindsCommand(e *app.Env) *cobra.Command {
@@ -20,12 +23,28 @@ func newEntityKindsCommand(e *app.Env) *cobra.Command {
 		Long: `kinds shows a row for each kind and host, and each kind's total. In store mode DORMANT is ?, because no
 host counts the stored keys; entity keys lists them. If a member does not reply or a host is down, kinds
 prints no totals and exits 6. It also exits 6 if all hosts of a kind are drained, or if a host cannot
-use its store. A host of an older release shows ? for what it does not report.`,
+use its store. A host of an older release shows ? for what it does not report.
+
+A kind that has rows in the store's queue and no host in reach has a row with the host -. With
+--database, kinds works without any replica.`,
 		Example: "  clusterluck entity kinds",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return printKinds(ctx, e, c, *format)
+			askMembers := func() error {
+				return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+					census, err := c.Census(ctx)
+					if err != nil {
+						return err
+					}
+					members, err := c.Members(ctx)
+					if err != nil {
+						return err
+					}
+					return printKinds(cmd.Context(), e, c.Database(), census, members, *format)
+				})
+			}
+			return e.OrInStore(cmd.Context(), askMembers, func(ctx context.Context, db *database.DB) error {
+				return printKinds(ctx, e, db, nil, nil, *format)
 			})
 		},
 	}
@@ -33,27 +52,32 @@ use its store. A host of an older release shows ? for what it does not report.`,
 	return cmd
 }
 
-// printKinds prints the census and its problems. It fails if the census is incomplete or the cluster is degraded.
-func printKinds(ctx context.Context, e *app.Env, c *client.Client, format cli.Format) error {
-	all, err := c.Census(ctx)
-	if err != nil {
-		return err
+// printKinds prints a census and its problems, with the queues of db unless that is nil. It fails if the result
+// is incomplete or the cluster is degraded.
+func printKinds(ctx context.Context, e *app.Env, db *database.DB, census report.Census, members []membership.Member, format cli.Format) error {
+	census = append(report.Census{}, census...) // not nil, which JSON would show as null
+	var problems []string
+	if db != nil {
+		ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+		defer cancel()
+		stored, err := entity.StoreAdmin{Store: db.Store}.Stats(ctx)
+		switch {
+		case err != nil && len(members) == 0:
+			return err
+		case err != nil:
+			problems = append(problems, "the queues of the database are unknown: "+err.Error())
+		}
+		census = census.WithStore(stored)
 	}
-	members, err := c.Members(ctx)
-	if err != nil {
-		return err
-	}
-	census := append(report.Census{}, all...) // not nil, which JSON would show as null
 	if err := format.Answer(e.Stdout, census, census.Write); err != nil {
 		return err
 	}
 	diagnosis := census.Diagnose(members)
 	if format == cli.Table {
-		for _, line := range diagnosis.Notes() {
+		for _, line := range diagnosis.NotesBeside(census) {
 			e.Note("%s", line) // on standard error, since scripts read the rows
 		}
 	}
-	var problems []string
 	if missing := census.Missing(); len(missing) > 0 {
 		problems = append(problems, "the counts are incomplete: "+strings.Join(missing, "; "))
 	}

@@ -56,21 +56,23 @@ host is missing from the result. With --delayed, it lists the next messages whos
 		Example: "  clusterluck entity queue cart",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askQueue(cmd.Context(), e, askEntities, func(ctx context.Context, a queueAdmin) error {
-				list, write := a.Pending, writeQueue
-				if delayed {
-					list, write = a.Delayed, writeDelayed
-				}
-				pending, err := list(ctx, args[0], limit)
-				rows := []queueRow{}
-				for _, p := range pending {
-					rows = append(rows, newQueueRow(p))
-				}
-				if len(rows) == limit && limit > 0 {
-					defer e.Note("these are the oldest %d; see --limit", limit)
-				}
-				return answerPartly(e, *format, rows, len(rows), err, func(w io.Writer) error { return write(e, w, rows) })
+			list, write := storeAdmin.Pending, writeQueue
+			if delayed {
+				list, write = storeAdmin.Delayed, writeDelayed
+			}
+			var pending []entity.Pending
+			err := askStoreRepeatably(cmd.Context(), e, func(ctx context.Context, a storeAdmin) (err error) {
+				pending, err = list(a, ctx, args[0], limit)
+				return err
 			})
+			rows := []queueRow{}
+			for _, p := range pending {
+				rows = append(rows, newQueueRow(p))
+			}
+			if len(rows) == limit && limit > 0 {
+				defer e.Note("these are the oldest %d; see --limit", limit)
+			}
+			return answerPartly(e, *format, rows, len(rows), err, func(w io.Writer) error { return write(e, w, rows) })
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
@@ -131,9 +133,9 @@ A parked row starts over, with no attempts.`,
 			case hasID == all:
 				return cli.Usagef("want either an ID or --all")
 			case hasID:
-				return repairRow(cmd.Context(), e, args[0], args[1], queueAdmin.Retry, "is due now")
+				return repairRow(cmd.Context(), e, args[0], args[1], storeAdmin.Retry, "is due now")
 			}
-			return askQueue(cmd.Context(), e, askPatiently, func(ctx context.Context, a queueAdmin) error {
+			return askStore(cmd.Context(), e, askPatiently, func(ctx context.Context, a storeAdmin) error {
 				n, err := a.RetryAll(ctx, args[0])
 				return reportCount(e, n, err, "retried "+cli.Count(n, "row"))
 			})
@@ -163,9 +165,9 @@ changes, or after entity set.`,
 			case hasID == (key != ""):
 				return cli.Usagef("want either an ID or --to")
 			case hasID:
-				return repairRow(cmd.Context(), e, args[0], args[1], queueAdmin.Drop, "was dropped")
+				return repairRow(cmd.Context(), e, args[0], args[1], storeAdmin.Drop, "was dropped")
 			}
-			return askQueue(cmd.Context(), e, askPatiently, func(ctx context.Context, a queueAdmin) error {
+			return askStore(cmd.Context(), e, askPatiently, func(ctx context.Context, a storeAdmin) error {
 				n, err := a.DropMessages(ctx, args[0], key)
 				return reportCount(e, n, err, fmt.Sprintf("dropped %s to %q", cli.Count(n, "message"), key))
 			})
@@ -177,8 +179,8 @@ changes, or after entity set.`,
 }
 
 // repairRow applies repair to one row, and prints its ID with the result.
-func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(queueAdmin, context.Context, string, string) (bool, error), result string) error {
-	return askQueue(ctx, e, askEntities, func(ctx context.Context, a queueAdmin) error {
+func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(storeAdmin, context.Context, string, string) (bool, error), result string) error {
+	return askStore(ctx, e, askEntities, func(ctx context.Context, a storeAdmin) error {
 		switch found, err := repair(a, ctx, kind, id); {
 		case err != nil:
 			return err

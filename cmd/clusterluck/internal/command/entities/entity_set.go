@@ -134,11 +134,12 @@ func newEntityEraseCommand(e *app.Env) *cobra.Command {
 		Long: `erase removes a key's state, document and alarms, the waiting, delayed and parked messages to it,
 their errors, and its kept replies. It does not reach the messages that the key has sent to others,
 logs or backups, and the key's name stays until entity purge. It can be run again, and succeeds
-even if nothing is left.` + repairHelp,
+even if nothing is left. It needs no host of a kind in store mode, and a host that is out of
+reach cannot write the erased state again.` + repairHelp,
 		Example: "  clusterluck entity erase cart user:42",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askStore(cmd.Context(), e, askPatiently, func(ctx context.Context, a storeAdmin) error {
 				found, err := a.Erase(ctx, args[0], args[1])
 				if err != nil {
 					return err

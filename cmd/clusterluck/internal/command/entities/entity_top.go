@@ -3,6 +3,7 @@ package entities
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -49,12 +51,15 @@ keys by size, use entity keys --largest. top exits 6 if a host is missing from t
 		Example: "  clusterluck entity top\n  clusterluck entity top cart --limit 20 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askGateway(cmd.Context(), e, func(ctx context.Context, c *client.Client, a entity.Admin) error {
 				keys, err := a.Top(ctx, strings.Join(args, ""), limit)
 				r := ranking{
 					rank(keys, limit, func(k entity.KeyLoad) int64 { return int64(k.Calls) + int64(k.Waiting) }),
 					rank(keys, limit, func(k entity.KeyLoad) int64 { return int64(k.Slowest) }),
 					rank(keys, limit, func(k entity.KeyLoad) int64 { return int64(k.Size) }),
+				}
+				if others := separatedReplicas(ctx, c); others != "" && !errors.Is(err, entity.ErrNoHost) {
+					e.Note("the result omits separated replicas; select one with %s", others)
 				}
 				return answerPartly(e, *format, r, len(keys), err, r.write)
 			})

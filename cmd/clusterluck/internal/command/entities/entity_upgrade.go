@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -16,22 +18,51 @@ func newEntityUpgradeStoreCommand(e *app.Env) *cobra.Command {
 		Short: "switch the stores to the current format, as the last step of an upgrade",
 		Long: `upgrade-store lets the hosts write store format 2, which releases without this command cannot read.
 Run it once you will not roll back to such a release; it cannot be undone. It changes nothing while
-such a host is a member, or a member does not answer. A new store needs no upgrade.`,
+such a host is a member, or a member does not answer. A new store needs no upgrade.
+
+With --database, it needs no answer, because every replica can read format 2. Replicas that are out
+of reach switch within a minute. It cannot detect older hosts that have seeds: stop those first.`,
 		Example: "  clusterluck entity upgrade-store",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
-				changed, err := a.UpgradeStore(ctx)
-				if err != nil {
-					return err
-				}
-				result := "no host uses the old format"
-				if changed {
-					result = "the stores now have the current format"
-				}
-				_, err = fmt.Fprintln(e.Stdout, result)
+			changed, err := upgradeStore(cmd.Context(), e)
+			if err != nil {
 				return err
-			})
+			}
+			result := "no host uses the old format"
+			if changed {
+				result = "the stores now have the current format"
+			}
+			_, err = fmt.Fprintln(e.Stdout, result)
+			return err
 		},
 	}
+}
+
+// upgradeStore asks the hosts first, because they check the members' releases, and switch at once.
+func upgradeStore(ctx context.Context, e *app.Env) (changed bool, _ error) {
+	direct := func(ctx context.Context, db *database.DB) error {
+		wrote, err := entity.StoreAdmin{Store: db.Store}.UpgradeStore(ctx)
+		changed = changed || wrote
+		return err
+	}
+	throughHosts := func() error {
+		return e.AskUntimed(ctx, func(ctx context.Context, c *client.Client) error {
+			finding, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+			defer cancel()
+			o, err := entityGateway(finding, e, c)
+			if err != nil {
+				return err
+			}
+			ctx, cancel = e.DrainContext(ctx)
+			defer cancel()
+			changed, err = entity.Admin{Kernel: o.Kernel, Node: o.Node}.UpgradeStore(ctx)
+			if err != nil || c.Database() == nil {
+				return entityError(err)
+			}
+			return direct(ctx, c.Database()) // only the hosts of a kind with handlers write the format
+		})
+	}
+	err := e.OrInStore(ctx, throughHosts, direct, withoutAnswer...)
+	return changed, err
 }

@@ -36,6 +36,10 @@ type checkReply struct {
 	EvictionBlocked string `json:"eviction_blocked,omitempty"` // the reason that one member gives
 
 	UnreachableReplicas []string `json:"unreachable_replicas,omitempty"` // of the store, as ID@host:port
+
+	StoreError string `json:"store_error,omitempty"` // the reason that the command could not read the queues
+
+	members []membership.Member // as the connected node lists them
 }
 
 // A restart says whether a member can restart now.
@@ -57,15 +61,15 @@ It exits 6 if any member is unreachable or differs, if a kind of entity has no h
 cannot use its store. It also reports unfinished handoffs of entities, drained hosts, paused kinds,
 and stores whose clock differs. Parked messages and alarms make it exit 6 too, and so do messages that
 their receiver cannot decode or has no method for. With --restart they do not, so that they do not
-hold up the rollout that repairs them.
+hold up the rollout that repairs them. The same applies to messages that wait for a kind without a host.
 
 With --restart, it also exits 6 unless the node's process can end now without losing a state or
 leaving a kind without a host: no handoff is unfinished, and each of the node's kinds is drained, or
 has a store and another host. At least --min-members others must remain. A program that drains when
 it stops needs only wait --settled.
 
-If no replica of --database can be reached, check reports from the database which replicas are running
-and which kinds need attention, and exits 6.`,
+With --database, check also reads the queues and the format from the store. If no replica can be
+reached, it reports from the database which replicas are running, and exits 6.`,
 		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -73,6 +77,9 @@ and which kinds need attention, and exits 6.`,
 				r, err := runCheck(ctx, e, c)
 				if err != nil {
 					return err
+				}
+				if db := c.Database(); db != nil {
+					r.addStore(cmd.Context(), e, db)
 				}
 				if cmd.Flags().Changed("restart") {
 					if err := r.judgeRestart(node); err != nil {
@@ -111,6 +118,8 @@ func (r *checkReply) exitError(node string) error {
 		return cli.Errorf(cli.ExitDegraded, "messages or alarms are parked")
 	case len(r.Undeliverable) > 0:
 		return cli.Errorf(cli.ExitDegraded, "messages are undeliverable")
+	case len(r.Unhosted) > 0:
+		return cli.Errorf(cli.ExitDegraded, "messages or alarms wait for a kind without a host")
 	}
 	return nil
 }
@@ -123,7 +132,9 @@ func restartFlag(cmd *cobra.Command, node *string, help string) {
 func (r *checkReply) census() (c report.Census) {
 	for _, w := range r.Nodes {
 		if len(w.Entities) > 0 {
-			c = append(c, membership.MemberEntities{Node: w.ID, Kinds: w.Entities, Outdated: !w.State.Drains, StoreHealthUnknown: !w.State.StoreHealth})
+			c = append(c, membership.MemberEntities{
+				Node: w.ID, Kinds: w.Entities, Unhosted: w.Unhosted, Outdated: !w.State.Drains, StoreHealthUnknown: !w.State.StoreHealth,
+			})
 		}
 	}
 	return c
@@ -188,7 +199,8 @@ func runCheck(ctx context.Context, e *app.Env, c *client.Client) (r checkReply, 
 	r.Nodes = slices.SortedFunc(maps.Values(known), func(a, b *report.Witness) int { return strings.Compare(a.ID, b.ID) })
 	r.judge(ctx, e, first)
 	r.Handoffs = r.census().Handoffs()
-	r.Diagnosis = r.census().Diagnose(first.Listed)
+	r.members = first.Listed
+	r.Diagnosis = r.census().Diagnose(r.members)
 	r.Degraded = r.Degraded || len(r.Failures()) > 0
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return r, ctx.Err()
@@ -318,6 +330,9 @@ func writeCheck(e *app.Env, w io.Writer, r checkReply) error {
 	}
 	if r.EvictionBlocked != "" {
 		fmt.Fprintf(&notes, "eviction is blocked: %s\n", cli.Line(r.EvictionBlocked))
+	}
+	if r.StoreError != "" {
+		fmt.Fprintf(&notes, "the queues of the database are unknown: %s\n", cli.Line(r.StoreError))
 	}
 	for _, name := range r.UnreachableReplicas {
 		fmt.Fprintf(&notes, "replica %s uses this database, but cannot be reached\n", cli.Line(name))

@@ -35,43 +35,68 @@ func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.For
 	if err != nil {
 		return err
 	}
-	kinds, err := entity.StoreAdmin{Store: db.Store}.Stats(ctx)
+	kinds, oldFormat, err := readStore(ctx, db)
 	if err != nil {
 		return err
 	}
-	census := report.Census{{Kinds: kinds}}
-	r := storeCheck{FromStore: true, Running: append([]string{}, running...), checkReply: checkReply{
-		Degraded: true, Nodes: []*report.Witness{}, Diagnosis: census.Diagnose(nil),
-	}}
-	var hosted []string
+	r := storeCheck{FromStore: true, Running: append([]string{}, running...), checkReply: checkReply{Degraded: true, Nodes: []*report.Witness{}}}
+	hosts := make(map[string]int) // the running replicas, by kind
 	for _, replica := range db.Guest.Replicas() {
 		w := report.NewWitness(replica.ID, replica.Addr)
 		w.Error = "has died, or cannot write the database"
 		if slices.Contains(running, replica.ID) {
 			w.Error = "uses this database, but cannot be reached"
-			hosted = append(hosted, replica.Kinds...)
+			for _, kind := range replica.Kinds {
+				hosts[kind]++
+			}
 			r.UnreachableReplicas = append(r.UnreachableReplicas, w.ID+"@"+w.Addr)
 		}
 		r.Nodes = append(r.Nodes, w)
 	}
-	for _, k := range kinds {
-		if k.Messages+k.LateAlarms > 0 && !slices.Contains(hosted, k.Kind) {
-			r.Unhosted = append(r.Unhosted, k.Kind)
-		}
+	for i, k := range kinds {
+		kinds[i].Replicas = hosts[k.Kind] // the store also counts those that have died
 	}
+	r.diagnoseStore(kinds, oldFormat)
 	if err := format.Answer(e.Stdout, r, r.write); err != nil {
 		return err
 	}
 	return cli.Errorf(cli.ExitDegraded, "no replica responded")
 }
 
+// addStore adds the facts that the database has, and that the members may lack.
+func (r *checkReply) addStore(ctx context.Context, e *app.Env, db *database.DB) {
+	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+	defer cancel()
+	kinds, oldFormat, err := readStore(ctx, db)
+	if err != nil { // the members' reports are still worth printing
+		r.StoreError = err.Error()
+		r.Degraded = true
+		return
+	}
+	r.diagnoseStore(kinds, oldFormat)
+}
+
+func readStore(ctx context.Context, db *database.DB) (kinds []entity.Stats, oldFormat bool, err error) {
+	admin := entity.StoreAdmin{Store: db.Store}
+	if kinds, err = admin.Stats(ctx); err != nil {
+		return nil, false, err
+	}
+	oldFormat, err = admin.NeedsUpgrade(ctx)
+	return kinds, oldFormat, err
+}
+
+// diagnoseStore replaces the diagnosis with one that includes the results of readStore.
+func (r *checkReply) diagnoseStore(kinds []entity.Stats, oldFormat bool) {
+	r.Diagnosis = r.census().WithStore(kinds).Diagnose(r.members)
+	if oldFormat {
+		r.AddOldFormat()
+	}
+}
+
 func (r storeCheck) write(w io.Writer) error {
 	lines := []string{fmt.Sprintf("the database shows %d of %s running", len(r.Running), cli.Count(len(r.Nodes), "registered replica"))}
 	for _, n := range r.Nodes {
 		lines = append(lines, fmt.Sprintf("replica %s %s", cli.Line(n.ID+"@"+n.Addr), n.Error))
-	}
-	for _, kind := range r.Unhosted {
-		lines = append(lines, fmt.Sprintf("kind %s has waiting messages or alarms, and no running replica", cli.Line(kind)))
 	}
 	lines = append(lines, r.Notes()...)
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
