@@ -13,16 +13,19 @@ type stepper struct {
 	inFlight int     // the number of copies
 	usage    []usage // by node
 	needs    []need  // the copies that have yet to start
+
+	postponed []*shard // their planned owners could take over, but have not
 }
 
 // A usage is the state of one node after the actions so far.
 type usage struct {
-	replicas int   // that it holds or receives
-	load     int64 // their total size
-	planned  int64 // its load at the end of the plan
-	owned    int   // the shards that it owns
-	busy     int   // the copies that it sends or receives
-	failures int   // the failed copies to it
+	replicas     int   // that it holds or receives
+	load         int64 // their total size
+	planned      int64 // its load at the end of the plan
+	owned        int   // the shards that it owns
+	plannedOwned int   // the shards that it owns at the end of the plan
+	busy         int   // the copies that it sends or receives
+	failures     int   // the failed copies to it
 }
 
 // step returns the next step toward the target of each shard.
@@ -56,6 +59,9 @@ func (s *survey) step() Step {
 		st.create(p)
 	}
 	st.startCopies()
+	if st.inFlight == 0 {
+		st.promotePostponed()
+	}
 	st.summarize()
 	return st.result
 }
@@ -130,6 +136,9 @@ func (s *stepper) carryOver(sh *shard) {
 	}
 	for _, node := range sh.holders {
 		s.countReplica(sh, node, 1)
+	}
+	if len(sh.target) > 0 {
+		s.usage[sh.target[0]].plannedOwned++
 	}
 	for _, node := range sh.target {
 		s.usage[node].planned += sh.size
@@ -207,7 +216,7 @@ func (s *stepper) create(p int) {
 		s.act(sh, ActionCreate, node, "")
 		s.countReplica(sh, node, 1)
 	}
-	s.setHolders(sh, row)
+	s.setHolders(sh, row, s.chooseOwner(sh, row))
 	s.listNeeds(p)
 }
 
@@ -235,7 +244,7 @@ func (s *stepper) advance(sh *shard) {
 		s.report(sh, sh.holders[at])
 		kept = sh.holders
 	}
-	s.setHolders(sh, kept)
+	s.setHolders(sh, kept, s.chooseOwner(sh, kept))
 }
 
 // retained returns the holders that remain once the target is complete. If there are too
@@ -252,14 +261,13 @@ func (s *stepper) retained(sh *shard, target []int32) []int32 {
 	return without(sh.holders, func(node int32) bool { return !slices.Contains(kept, node) })
 }
 
-// setHolders chooses the owner among the new holders of a shard, and drops the other replicas.
-func (s *stepper) setHolders(sh *shard, holders []int32) {
+// setHolders sets the new holders and the owner of a shard, and drops the other replicas.
+func (s *stepper) setHolders(sh *shard, holders []int32, owner int32) {
 	previous := ""
 	if len(sh.holders) > 0 {
 		previous = sh.state.Holders[0]
 		s.usage[sh.holders[0]].owned--
 	}
-	owner := s.owner(sh, holders, previous)
 	s.usage[owner].owned++
 	if s.nodes[owner].id != previous {
 		s.act(sh, ActionPromote, owner, previous)
@@ -277,22 +285,6 @@ func (s *stepper) setHolders(sh *shard, holders []int32) {
 	sh.holders = holders
 	s.next(sh).Holders = s.ids(holders)
 	s.storeTarget(sh)
-}
-
-// owner returns the planned owner if it can serve, or else the previous one, or else the
-// holder that owns the fewest shards.
-func (s *stepper) owner(sh *shard, holders []int32, previous string) int32 {
-	candidates := without(holders, s.away)
-	if len(sh.target) > 0 && slices.Contains(candidates, sh.target[0]) {
-		return sh.target[0]
-	}
-	if s.nodes[candidates[0]].id == previous {
-		return candidates[0]
-	}
-	leaving := func(node int32) bool { return !slices.Contains(sh.target, node) }
-	return slices.MinFunc(candidates, func(a, b int32) int {
-		return cmp.Or(falseFirst(leaving(a), leaving(b)), cmp.Compare(s.usage[a].owned, s.usage[b].owned))
-	})
 }
 
 // without returns the nodes that omit does not select. If that is all of them, it returns
