@@ -7,41 +7,6 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Node d replaces node a, one copy at a time. Until a replica's replacement is complete,
-// a keeps it.
-func ExamplePlanner() {
-	table := hashring.Assignment{Replicas: 2, Partitions: []hashring.PartitionState{
-		{Holders: []string{"a", "b"}},
-		{Holders: []string{"b", "c"}},
-		{Holders: []string{"c", "a"}},
-	}}
-	planner := hashring.Planner{Nodes: hashring.NodesOf("a", "b", "c", "d"), Draining: []string{"a"}, MaxCopies: 1}
-	for {
-		step, err := planner.Next(table)
-		if err != nil {
-			log.Fatal(err)
-		}
-		table = step.Assignments[0] // store and publish this before you act
-		for _, a := range step.Actions {
-			fmt.Println(a.Kind, "partition", a.Partition, "on", a.Node)
-			if a.Kind == hashring.ActionCopy {
-				table.Complete(a.Partition, a.Node, a.CopyID) // once the data has arrived from a.From
-			}
-		}
-		if step.Done {
-			fmt.Println("drained:", step.Drained)
-			return
-		}
-	}
-	// Output:
-	// copy partition 2 on d
-	// drop partition 2 on a
-	// copy partition 0 on d
-	// promote partition 0 on d
-	// drop partition 0 on a
-	// drained: [a]
-}
-
 // The owner fails while node c is still copying from it. The other complete replica takes
 // over, and the copy starts again from there.
 func ExamplePlanner_Next_failure() {

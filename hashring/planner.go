@@ -14,6 +14,9 @@ import (
 //  2. Call Next.
 //  3. Store and publish [Step.Assignments].
 //  4. Execute [Step.Actions].
+//  5. If [Step.Stuck] lists partitions that have [PartitionState.Failures] and no copy in
+//     flight, wait some seconds, clear their Failures and repeat, even if the step is Done.
+//     Otherwise a short outage can leave them without a replica permanently.
 //
 // The Planner has no state of its own, and any of its fields may change between steps. It
 // is safe for concurrent use, but only one controller may advance an assignment.
@@ -52,6 +55,10 @@ import (
 // within twice the mean size, or a tenth of the mean load if that is less. Limits on the
 // copies in flight add no copies and no changes of owner.
 //
+// While copies are in flight, an owner changes only if it cannot serve, is draining or drops
+// its replica, or if the change evens out a clear imbalance. The other changes follow in the
+// last step, so sizes may be refreshed during a plan.
+//
 // A copy comes from the destination's zone if that zone has a holder, and otherwise from
 // the least busy holder. Partitions with the fewest replicas are copied first. Ties are
 // broken pseudorandomly, so that each node shares its partitions with many peers.
@@ -60,12 +67,16 @@ import (
 //
 // A failed copy is repeated from another source, if there is one. The planner gives up on
 // the destination when the copy has failed three times and from every source, and on the
-// partition after 64 failures. To try again, clear [PartitionState.Failures].
+// partition after 64 failures. It has no clock, so the controller must wait, and then clear
+// [PartitionState.Failures] to try again.
 //
 // If a destination is full, away or given up, the replica stays where it is, and the rest of
 // the plan continues. A replica that is lost, or is on a draining node, goes to a substitute
 // that the zone rule allows; only a drain waits for a node that is away. The replica moves on
 // to its destination once the obstacle is gone.
+//
+// A repair never leaves the zone rule. If a zone's last node is full, partitions stay a
+// replica short, although other zones have space.
 type Planner struct {
 	// Nodes lists the nodes, with their wanted weights and zones. A node that an assignment
 	// names but this list lacks is dead. To remove a live node, drain it first.
@@ -139,7 +150,8 @@ type Step struct {
 	Overfull []string `json:"overfull,omitempty"`
 
 	// Done reports that no copy is in flight or can start, so that further steps have no
-	// actions until an input changes. Check Unavailable, Stuck, Overfull and Drained as well.
+	// actions until an input changes. Check Unavailable, Stuck, Overfull and Drained as well:
+	// a plan is also done if the planner has given up on failed copies.
 	Done bool `json:"done"`
 }
 

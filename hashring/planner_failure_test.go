@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -87,5 +89,36 @@ func TestPlannerRequiresTheReplicationFactor(t *testing.T) {
 	step, err := hashring.Planner{Nodes: numbered(3)}.Next(heldBy(0, []string{"n0", "n1", "n2"}))
 	if !errors.Is(err, hashring.ErrOptions) {
 		t.Errorf("got %+v, %v; want ErrOptions", step.Actions, err)
+	}
+}
+
+// This is the loop of the guide. Node n3 replaces n2, but does not listen at first.
+func TestDocumentedControllerRepairsAfterAnOutage(t *testing.T) {
+	nodes := numbered(5)
+	for name, planner := range map[string]hashring.Planner{
+		"the destination fails": {Nodes: nodes[:4], Dead: []string{"n2"}},
+		"few copies at a time":  {Nodes: nodes[:4], Dead: []string{"n2"}, MaxCopies: 2},
+		"the substitute fails":  {Nodes: nodes, Dead: []string{"n2"}, Away: []string{"n4"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				table := testenv.Must(hashring.NewPartitionTable(nodes[:3], 24, 3)).Assignment()
+				listening := time.Now().Add(25 * time.Second)
+				step, err := control(planner, table, func(a hashring.Action) error {
+					if a.Node == "n3" && a.Kind == hashring.ActionCopy && time.Now().Before(listening) {
+						return errors.New("connection refused")
+					}
+					return nil
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for p, state := range step.Assignments[0].Partitions {
+					if len(state.Holders) != 3 {
+						t.Errorf("partition %d ends on %v, want 3 replicas", p, state.Holders)
+					}
+				}
+			})
+		})
 	}
 }

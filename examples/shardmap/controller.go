@@ -8,8 +8,16 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
+)
+
+// After failed copies, the controller waits for retryDelay and tries again. A real controller
+// waits for some seconds, and has no limit on the retries.
+const (
+	retryDelay = 100 * time.Millisecond
+	maxRetries = 5
 )
 
 // A replica names one node's data of one partition.
@@ -25,8 +33,9 @@ type controller struct {
 
 	// These fields stand in for the controller's database and for the disks of the nodes.
 	saved   []byte
-	disks   map[replica]map[string]int // the version of each key
-	version int                        // of the latest writes
+	disks   map[replica]map[string]int        // the version of each key
+	version int                               // of the latest writes
+	fails   func(hashring.PartitionCopy) bool // selects the copies that fail
 }
 
 // reshard loads the keys, applies a change, and prints each step. It writes the saved
@@ -36,9 +45,16 @@ func reshard(out io.Writer, keys []string, ch change, stateFile string) error {
 	if err != nil {
 		return err
 	}
+	c.fails = func(inFlight hashring.PartitionCopy) bool { return slices.Contains(ch.unreadable, inFlight.From) }
+	return c.apply(out, keys, ch, stateFile)
+}
+
+// apply is the controller's loop. It runs the plan for a change to its end.
+func (c *controller) apply(out io.Writer, keys []string, ch change, stateFile string) error {
 	c.planner.Nodes = append(c.planner.Nodes, inZones(ch.join)...)
 	c.planner.Draining = ch.leave
 	c.planner.Away = ch.restart
+	retries := 0
 	for n := 1; ; n++ {
 		step, err := c.advance()
 		if err != nil {
@@ -68,12 +84,33 @@ func reshard(out io.Writer, keys []string, ch change, stateFile string) error {
 		if n == 1 && len(ch.restart)+len(ch.fail) > 0 {
 			continue // a change of the nodes calls for a step
 		}
-		if step.Done {
+		if !step.Done {
+			c.finishCopies(out)
+			continue
+		}
+		if !c.clearFailures(step.Stuck) {
 			fmt.Fprintf(out, "drained: %v; all %d keys were on their owners after every step\n", step.Drained, len(keys))
 			return nil
 		}
-		c.finishCopies(out, ch.unreadable)
+		if retries == maxRetries {
+			return fmt.Errorf("copies still fail after %d retries", maxRetries)
+		}
+		retries++
+		fmt.Fprintln(out, "retrying the failed copies in", retryDelay)
+		time.Sleep(retryDelay)
 	}
+}
+
+// clearFailures gives the stuck partitions new attempts, and reports whether any had failed
+// copies. The planner gives up after a few attempts, which a short outage can use up.
+func (c *controller) clearFailures(stuck []hashring.Obstacle) (cleared bool) {
+	for _, obstacle := range stuck {
+		if state := &c.table.Partitions[obstacle.Partition]; len(state.Failures) > 0 {
+			state.Failures = nil
+			cleared = true
+		}
+	}
+	return cleared
 }
 
 // newController creates a table of 8 partitions with 2 replicas, and stores the keys in it.
@@ -126,10 +163,10 @@ func (c *controller) advance() (hashring.Step, error) {
 
 // finishCopies ends every copy in flight. A real controller calls Complete or Fail whenever a
 // node reports the end of a copy, with the ID from that report.
-func (c *controller) finishCopies(out io.Writer, unreadable []string) {
+func (c *controller) finishCopies(out io.Writer) {
 	for p, state := range c.table.Partitions {
 		for _, inFlight := range state.Copies {
-			if slices.Contains(unreadable, inFlight.From) {
+			if c.fails(inFlight) {
 				fmt.Fprintf(out, "copy failed: partition %d: %s -> %s\n", p, inFlight.From, inFlight.To)
 				delete(c.disks, replica{inFlight.To, p})
 				c.table.Fail(p, inFlight.To, inFlight.ID)

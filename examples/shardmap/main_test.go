@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
 )
@@ -69,6 +71,28 @@ func TestRunDrainsDespiteARestartAndFailedCopies(t *testing.T) {
 	}
 }
 
+// Node c replaces a failed node, but does not listen at first.
+func TestControllerRepairsAfterAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keys := []string{"x", "y", "z"}
+		c, err := newController([]string{"a", "b"}, keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		listening := time.Now().Add(2 * retryDelay)
+		c.fails = func(hashring.PartitionCopy) bool { return time.Now().Before(listening) }
+		var out bytes.Buffer
+		if err := c.apply(&out, keys, change{join: []string{"c"}, fail: []string{"b"}}, ""); err != nil {
+			t.Fatalf("%v after\n%s", err, &out)
+		}
+		for p, state := range c.table.Partitions {
+			if len(state.Holders) != 2 {
+				t.Errorf("partition %d ends on %v, want 2 replicas", p, state.Holders)
+			}
+		}
+	})
+}
+
 func TestRunRejectsBadInput(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -105,11 +129,12 @@ func TestRunRejectsBadInput(t *testing.T) {
 func TestRunReportsWhatNoPlanCanAchieve(t *testing.T) {
 	for args, want := range map[string]string{
 		"-nodes a -join b -unreadable a keys.txt": "stuck   partition 0: b (failed)",
+		"-nodes a -join c -unreadable a keys.txt": "copies still fail after 5 retries",
 		"-nodes a -leave a keys.txt":              "drained: []",
 		"-nodes a,b -fail a,b keys.txt":           "no live node holds the partitions",
 	} {
 		var out bytes.Buffer
-		run(strings.Fields(args), nil, &out, &out)
+		synctest.Test(t, func(*testing.T) { run(strings.Fields(args), nil, &out, &out) })
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s: printed %q, want %q in it", args, out.String(), want)
 		}
