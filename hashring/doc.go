@@ -9,6 +9,9 @@
 //	err = ring.Add(hashring.Node{ID: "sfo-1"})
 //	ring.Remove("ams-1")
 //
+// Look up a key with [Ring.Owner]. Unlike Get in other ring libraries, [Ring.Get] takes the
+// ID of a node, not a key.
+//
 // A [Ring] places each node at many points, also known as virtual nodes, on a circle of
 // 2^44 positions. A key belongs to the node with the first point at or after the key's
 // hash; that node is the key's owner. Adding, removing or reweighting one of n nodes

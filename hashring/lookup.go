@@ -230,7 +230,7 @@ func (s *Snapshot) nearest(h uint64) cursor {
 }
 
 // Get returns the node with the given ID, and reports whether it is in the ring. It
-// takes O(log nodes) time.
+// takes O(log nodes) time. To find the node for a key, use [Snapshot.Owner].
 func (s *Snapshot) Get(id string) (Node, bool) {
 	slot, ok := s.m.slot(id)
 	if !ok {

@@ -15,6 +15,9 @@
 // (Fidge 1988, Mattern 1989), and merging two clocks takes the maximum of each counter.
 // Each replica needs an actor name of its own.
 //
+// Copy a Clock with [Clock.Clone]. Copying a struct does not copy the Clock in it: both
+// structs then share the entries, and a write to one can change the other.
+//
 // # Choosing a type
 //
 //   - A [Clock] orders the versions of a value, and leaves conflicts to the caller.

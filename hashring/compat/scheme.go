@@ -78,7 +78,9 @@ const (
 	BuraksezerV1
 
 	// Serialx is serialx/hashring as of July 2020, with its default hash. An ID is the
-	// string passed to New. A node has one point per unit of weight.
+	// string passed to New. A node has one point per unit of weight. Omit a node of weight 0:
+	// it owns no keys there, whereas 0 means 1 here. The versions of 2018 and 2019 place most
+	// keys elsewhere.
 	Serialx
 )
 
