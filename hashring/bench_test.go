@@ -90,6 +90,29 @@ func BenchmarkRingAppendOwners(b *testing.B) {
 	}
 }
 
+// BenchmarkRingZones looks up five replicas in three zones. The method AppendOwners ignores
+// the zones, and is the baseline.
+func BenchmarkRingZones(b *testing.B) {
+	keys := benchKeys()
+	r := newRing(b, hashring.Options{}, inZones(100, 3)...)
+	for _, method := range []struct {
+		name   string
+		lookup func(dst []string, key string, n int) []string
+	}{
+		{"AppendOwners", r.AppendOwners},
+		{"AppendZoneOwners", r.AppendZoneOwners},
+		{"AppendBalancedOwners", r.AppendBalancedOwners},
+	} {
+		b.Run("method="+method.name, func(b *testing.B) {
+			dst := make([]string, 0, 5)
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				dst = method.lookup(dst[:0], keys[i%len(keys)], 5)
+			}
+		})
+	}
+}
+
 func BenchmarkNew(b *testing.B) {
 	for _, nodes := range []int{10, 1000} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
