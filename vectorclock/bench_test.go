@@ -93,6 +93,26 @@ func BenchmarkEncode(b *testing.B) {
 	})
 }
 
+// BenchmarkMarshalBinary compares the method with appending to a nil slice, which grows it
+// several times.
+func BenchmarkMarshalBinary(b *testing.B) {
+	perSize(b, func(b *testing.B, n int) {
+		c := benchClock(b, n, "00")
+		b.Run("call=MarshalBinary", func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				marshaled, _ = c.MarshalBinary() // it never fails
+			}
+		})
+		b.Run("call=AppendBinary", func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				marshaled, _ = c.AppendBinary(nil)
+			}
+		})
+	})
+}
+
 // BenchmarkFirst measures the time and memory of the first encoding of an actor
 // list, which is paid once per list.
 func BenchmarkFirst(b *testing.B) {

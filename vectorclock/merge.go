@@ -197,7 +197,8 @@ func unite(buf []byte, first, second *roster) (_ *roster, sources []byte) {
 	case len(b):
 		return second.share(), sources
 	}
-	names := make([]string, len(sources))
+	union := newRoster(len(sources), len(sources))
+	names := union.names
 	i, j := 0, 0
 	for k, source := range sources {
 		if source == inSecond {
@@ -207,7 +208,7 @@ func unite(buf []byte, first, second *roster) (_ *roster, sources []byte) {
 		}
 		i, j = i+int(source&inFirst), j+int(source/inSecond)
 	}
-	return &roster{names: names}, sources
+	return union, sources
 }
 
 // rosterOf returns a roster of the sorted names. It reuses a known roster of the same

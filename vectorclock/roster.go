@@ -102,22 +102,57 @@ func (r *roster) with(i int, actor string, capacity int) *roster {
 }
 
 // dropCaches discards all that was derived from the names of a mutable roster.
-func (r *roster) dropCaches() { *r = roster{names: r.names, growing: true} }
+func (r *roster) dropCaches() {
+	// A clock that is being built has no caches, and loads are cheaper than the stores.
+	cached := r.id.Load() != 0 || r.superset.Load() != 0 || r.hashes.Load() != nil || r.wire.Load() != nil
+	if cached {
+		*r = roster{names: r.names, growing: true}
+	}
+}
 
 // growingRoster returns a mutable roster with a copy of names.
 func growingRoster(names []string, capacity int) *roster {
-	const small = 4
-	if capacity > small {
-		return &roster{names: append(make([]string, 0, capacity), names...), growing: true}
+	r := newRoster(len(names), capacity)
+	r.growing = true
+	copy(r.names, names)
+	return r
+}
+
+// A sizedRoster is allocated together with its names. Room is an array type.
+type sizedRoster[Room any] struct {
+	roster
+	room Room
+}
+
+// newRoster returns a roster of n empty names, with the given capacity. It saves an allocation
+// for the union of two small clocks, and for the first three capacities of a growing body.
+func newRoster(n, capacity int) *roster {
+	var r *roster
+	var room []string
+	switch capacity {
+	case 3:
+		p := new(sizedRoster[[3]string])
+		r, room = &p.roster, p.room[:]
+	case 4:
+		p := new(sizedRoster[[4]string])
+		r, room = &p.roster, p.room[:]
+	case 5:
+		p := new(sizedRoster[[5]string])
+		r, room = &p.roster, p.room[:]
+	case 6:
+		p := new(sizedRoster[[6]string])
+		r, room = &p.roster, p.room[:]
+	case 8:
+		p := new(sizedRoster[[8]string])
+		r, room = &p.roster, p.room[:]
+	case 12:
+		p := new(sizedRoster[[12]string])
+		r, room = &p.roster, p.room[:]
+	default:
+		r, room = new(roster), make([]string, capacity)
 	}
-	// Most clocks are this small, and save an allocation.
-	p := new(struct {
-		roster
-		room [small]string
-	})
-	p.names = append(p.room[:0], names...)
-	p.growing = true
-	return &p.roster
+	r.names = room[:n]
+	return r
 }
 
 // without returns a copy of r without the actors at the given ascending indexes.
