@@ -10,7 +10,7 @@ import (
 )
 
 // separatedHosts returns the number of replicas that host a kind outside the node's ring. One that
-// has died counts until it is struck, because it looks like one that is cut off.
+// has died counts until its entry expires, because it looks like one that is cut off.
 func separatedHosts(c *membership.Cluster, kind string) (n int) {
 	for _, r := range c.Separated() {
 		if slices.Contains(r.Kinds, kind) {

@@ -38,7 +38,7 @@ type dialBack struct {
 	mu     sync.Mutex
 	dialed map[string]bool // the last reply of each registered replica
 
-	announcing chan struct{} // holds one while the metadata changes
+	announcing chan struct{} // a lock, held while the metadata changes
 	undialable atomic.Bool   // as announced
 }
 
@@ -136,6 +136,9 @@ func (d *dialBack) ask(ctx context.Context, id string) {
 
 // announce updates the node's metadata, and returns the replicas that cannot dial this one. The last
 // result stands while no replica that has replied is registered.
+//
+// Replies arrive concurrently. The lock covers both the count and the write, or an older count could
+// overwrite a newer one in the metadata.
 func (d *dialBack) announce(ctx context.Context) (refusers []string) {
 	d.announcing <- struct{}{}
 	defer func() { <-d.announcing }()

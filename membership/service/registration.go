@@ -38,7 +38,7 @@ type registration struct {
 	latest     atomic.Pointer[roster.Record] // stays valid during an outage
 	unreadable atomic.Bool                   // the last read failed
 
-	lookup    chan struct{} // holds one during a read for a key, and guards the next fields
+	lookup    chan struct{} // a lock, held during a read for a key; guards the next fields
 	lookedUp  time.Time     // when the last such read began
 	lookupErr error
 }
@@ -66,6 +66,9 @@ func (r *registration) load(ctx context.Context) (roster.Record, uint64, error) 
 
 // update commits a change of the record, which it repeats after a conflict. Its error is that of
 // change, or wraps entity.ErrStore.
+//
+// All processes write the same record. If the losers of a conflict retried at once, they would collide
+// again, and a slow process could lose every time. So each waits for a random time, whose limit doubles.
 func (r *registration) update(ctx context.Context, change func(_ *roster.Record, version uint64) error) (roster.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, beatInterval)
 	defer cancel()
@@ -88,7 +91,7 @@ func (r *registration) update(ctx context.Context, change func(_ *roster.Record,
 	}
 }
 
-// unregister deletes the process's entry. After an error, the replicas strike it.
+// unregister deletes the process's entry. After an error, the entry stays until it expires.
 func (r *registration) unregister() error {
 	ctx, cancel := context.WithTimeout(context.Background(), briefWait)
 	defer cancel()
@@ -110,6 +113,11 @@ func (r *registration) addrs() (addrs []string) {
 }
 
 // verify returns nil if the record has a key, and errUnregistered if it certainly lacks it.
+//
+// A new replica registers and connects at once, so the cached record usually lacks its key, and verify
+// reads the store. Anyone can present an unknown key, so handshakes share those reads, which are
+// lookupInterval apart. A read that was already in flight when the peer connected may have missed its
+// entry. Only one that began afterward can reject the peer.
 func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error {
 	if r.latest.Load().HasKey(key) {
 		return nil

@@ -85,7 +85,7 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 // have had no host to go to for handoffTimeout, because the rest of the time is only for handlers.
 func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context.CancelCauseFunc) {
 	deadline, _ := ctx.Deadline()
-	lastHeir := time.Now()
+	lastPossible := time.Now() // when the drain last had somewhere to put its states
 	halfTime := time.Now().Add(time.Until(deadline) / 2)
 	for {
 		select {
@@ -100,9 +100,9 @@ func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context
 			}
 		}
 		if others > 0 || stats.Store {
-			lastHeir = time.Now()
+			lastPossible = time.Now()
 		}
-		if s.DrainTimeout == 0 && time.Since(lastHeir) >= handoffTimeout {
+		if s.DrainTimeout == 0 && time.Since(lastPossible) >= handoffTimeout {
 			giveUp(context.DeadlineExceeded)
 			return
 		}

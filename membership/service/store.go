@@ -29,7 +29,7 @@ type Store struct {
 
 	open func(context.Context) (entity.Store, error)
 
-	turn   chan struct{} // holds one while open runs, and guards the next fields
+	turn   chan struct{} // a lock, held while open runs; guards the next fields
 	opened bool
 	store  entity.Store
 }

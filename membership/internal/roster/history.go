@@ -3,10 +3,10 @@ package roster
 import "slices"
 
 const (
-	// StrikeAfter is the number of the observer's beats for which an entry must stay unchanged.
-	StrikeAfter = 6
+	// ExpireAfter is the number of the observer's beats for which an entry must stay unchanged.
+	ExpireAfter = 6
 
-	// revokeAfter replaces StrikeAfter for a live member. A process that has lost the right to write
+	// revokeAfter replaces ExpireAfter for a live member. A process that has lost the right to write
 	// would otherwise keep its key for as long as it answers, through any restart of the others.
 	revokeAfter = 60
 
@@ -47,17 +47,17 @@ func (h History) With(r Record, live func(id string) bool) History {
 	return next
 }
 
-// Strike deletes the entries that are silent both in the store and on the network, or for long in the
+// DeleteExpired deletes the entries that are silent both in the store and on the network, or for long in the
 // store alone. h must include r.
-func (h History) Strike(r *Record, live func(id string) bool) {
+func (h History) DeleteExpired(r *Record, live func(id string) bool) {
 	r.Entries = slices.DeleteFunc(r.Entries, func(e Entry) bool {
 		silent := h[e.ID].silent
-		return silent >= revokeAfter || silent >= StrikeAfter && !live(e.ID)
+		return silent >= revokeAfter || silent >= ExpireAfter && !live(e.ID)
 	})
 }
 
 // Unreachable reports whether a replica keeps writing the store without being a live member.
 func (h History) Unreachable(id string) bool {
 	s := h[id]
-	return s.apart >= unreachableAfter && s.silent < StrikeAfter/2
+	return s.apart >= unreachableAfter && s.silent < ExpireAfter/2
 }

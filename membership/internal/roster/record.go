@@ -15,10 +15,10 @@ const (
 )
 
 // MaxEntries bounds the record. A process in a crash loop adds entries, and never lives long enough
-// to strike one.
+// to delete one.
 const MaxEntries = 128
 
-// An Entry describes one process. Only that process changes it, but any replica may strike it.
+// An Entry describes one process. Only that process changes it, but any replica may delete it once it has expired.
 type Entry struct {
 	ID    string            `json:"id"`
 	Addr  string            `json:"addr,omitempty"` // empty unless it is to be a member

@@ -35,11 +35,11 @@ func TestCrashLoopDisplacesOnlyItsOwnEntries(t *testing.T) {
 
 func TestHistoryJudgesAnEntry(t *testing.T) {
 	for _, tt := range []struct {
-		name, beats               string
-		live, struck, unreachable bool
+		name, beats                string
+		live, expired, unreachable bool
 	}{
 		{name: "late", beats: "111111"},
-		{name: "dead", beats: "1111111", struck: true},
+		{name: "dead", beats: "1111111", expired: true},
 		{name: "without the database", beats: "1111111", live: true},
 		{name: "slow", beats: "111111222222"},
 		{name: "joining", beats: "12"},
@@ -54,10 +54,10 @@ func TestHistoryJudgesAnEntry(t *testing.T) {
 		for _, beat := range tt.beats {
 			r.Put(roster.Entry{ID: "a", Beat: uint64(beat)})
 			h = h.With(r, live)
-			h.Strike(&r, live)
+			h.DeleteExpired(&r, live)
 		}
-		if struck := r.Index("a") < 0; struck != tt.struck || h.Unreachable("a") != tt.unreachable {
-			t.Errorf("%s: struck %v, unreachable %v", tt.name, struck, h.Unreachable("a"))
+		if expired := r.Index("a") < 0; expired != tt.expired || h.Unreachable("a") != tt.unreachable {
+			t.Errorf("%s: expired %v, unreachable %v", tt.name, expired, h.Unreachable("a"))
 		}
 	}
 }

@@ -49,8 +49,12 @@ type arbiter struct {
 // steady reports whether the arbiter needs no further probes.
 func (a *arbiter) steady() bool { return !a.withdrawn && a.since.IsZero() }
 
-// during calls probe. If that is slow, it finds out meanwhile whether another host reaches the store,
-// so that the time of a silent probe counts toward withdrawAfter.
+// during calls probe, and returns its error.
+//
+// If the network drops this host's packets to the database, the first probe fails only at its timeout.
+// Starting the wait of withdrawAfter at that point would leave the host's keys unavailable for both times.
+// So once the probe has run for headStart, during asks the other hosts concurrently, and starts the wait as
+// soon as one of them can write.
 func (a *arbiter) during(probe func() error) error {
 	if !a.steady() || !a.canBeReplaced() {
 		return probe()
@@ -88,6 +92,12 @@ func (a *arbiter) review(v verdict) {
 	}
 }
 
+// considerWithdrawal withdraws the host once its probes have failed for withdrawAfter while another host
+// could write.
+//
+// The order of the evidence matters. Suppose that the database is down for all hosts, and recovers just
+// after this host's probe has failed. A peer then reports success, although this host would succeed too. So
+// the host probes once more after the peer's reply, and withdraws only if that probe fails as well.
 func (a *arbiter) considerWithdrawal(v verdict) {
 	if !v.failed || !a.canBeReplaced() || !a.peerReachesStore() {
 		a.since = time.Time{}
@@ -110,6 +120,9 @@ func (a *arbiter) considerWithdrawal(v verdict) {
 	}
 }
 
+// withdraw gives up the host's keys, and decides for how long the store must work before the host takes
+// them back. A connection that fails every few minutes would move the keys back and forth, so that time
+// doubles with each withdrawal that closely follows a return.
 func (a *arbiter) withdraw() {
 	if !a.set(true) {
 		return
@@ -122,6 +135,11 @@ func (a *arbiter) withdraw() {
 	a.host.Log.Warn("giving up this host's keys, because another host can use the entity store", "peer", a.peer)
 }
 
+// considerReturn announces a withdrawn host again once its store has worked for a.hold.
+//
+// Waiting is useful only while another host serves the keys. If the other hosts lose the store after this
+// one has recovered, it returns early. If they have all stopped or withdrawn, it returns even with a
+// failing store, because the kind would otherwise have no host at all.
 func (a *arbiter) considerReturn(v verdict) {
 	switch {
 	case len(a.witness.peers()) == 0: // callers are better served by the store's error than by no host

@@ -206,9 +206,12 @@ func (m *Monitor) probe(run func(context.Context, store.Backend) error) error {
 	return err
 }
 
-// examine finds out whether the store works, and acts on the result. It takes at least
-// probeInterval. Any write of the host that succeeds meanwhile settles the question, so a store that
-// is overloaded, or that fails for a few keys, does not count as failing.
+// examine finds out whether the store works, and acts on the result. It takes at least probeInterval.
+//
+// Under overload, a probe can time out behind the host's own commits, although those succeed. Withdrawing
+// would only move that load to another host. So any write of the host that succeeds before or during the
+// probe overrides its failure. For the same reason, a store that fails for a few keys does not count as
+// failing.
 func (m *Monitor) examine() {
 	outcomes := m.store.Client.Outcomes
 	outcomes.TakeSuccesses()
@@ -244,7 +247,10 @@ func (m *Monitor) examine() {
 	m.arbiter.review(verdict{failed: err != nil, faulty: m.fault() != nil, outvoted: m.split.standing == outvoted})
 }
 
-// update applies the result of a probe, and logs a change.
+// update applies the result of a probe that started at began, and logs the start and the end of an outage.
+//
+// One probe can fail on a connection that the server has just closed, and one can succeed while the server
+// keeps crashing. So the status changes only after the probes have contradicted it for probeInterval.
 func (m *Monitor) update(err error, began time.Time) {
 	wasFailing := m.outage != nil
 	if wasFailing == (err != nil) {
@@ -330,7 +336,10 @@ func (m *Monitor) reportMisplaced() {
 // fault returns the reason that the store cannot be trusted, or nil.
 func (m *Monitor) fault() error { return cmp.Or(m.outage, m.misplaced, m.split.err()) }
 
-// hastenAudit moves the next audit forward. The limit keeps hosts from prompting each other without pause.
+// hastenAudit moves the next audit forward, at most once per idleInterval.
+//
+// A host that cannot find another host's mark audits early, and so asks that host to find its own mark.
+// Without the limit, two hosts on different stores would trigger each other's audits in a tight loop.
 func (m *Monitor) hastenAudit() {
 	wait := max(time.Until(m.hastened.Add(idleInterval)), 0)
 	if at := time.Now().Add(wait); at.Before(m.nextAudit) {

@@ -15,9 +15,9 @@ type round struct {
 	witness *witness
 	mark    string
 
-	mu        sync.Mutex // guards the maps while requests are in flight
-	readers   map[string]bool
-	strangers map[string]stranger
+	mu      sync.Mutex // guards the maps while requests are in flight
+	readers map[string]bool
+	foreign map[string]foreignHost
 }
 
 // beginRound writes a mark, and reports whether that succeeded.
@@ -25,11 +25,16 @@ func (w *witness) beginRound(ctx context.Context) (*round, bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*w.probeTimeout())
 	defer cancel()
 	mark, err := store.WriteMark(ctx, store.ForProbes(w.store.Identity))
-	return &round{witness: w, mark: mark, readers: make(map[string]bool), strangers: make(map[string]stranger)}, err == nil
+	return &round{witness: w, mark: mark, readers: make(map[string]bool), foreign: make(map[string]foreignHost)}, err == nil
 }
 
-// findStranger reports whether one of the peers lacks the mark for good.
-func (r *round) findStranger(ctx context.Context, peers []string) bool {
+// findForeignHost reports whether one of the peers uses another store, because it cannot find the mark.
+//
+// A peer on the same store can miss the mark in two ways. The store keeps only the latest marks, so those
+// of other hosts may have displaced it before the peer read. This host rules that out by reading the mark
+// itself after the reply. Or the peer reads from a database replica that lags, so it is asked up to
+// markRetries more times.
+func (r *round) findForeignHost(ctx context.Context, peers []string) bool {
 	id := r.witness.findPeer(ctx, peers, r.lacks)
 	if id == "" || !r.witness.keeps(ctx, r.mark) {
 		return false
@@ -67,10 +72,10 @@ func (r *round) lacks(ctx context.Context, id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if reply.Missing {
-		r.strangers[id] = stranger{instance: host.Instance.Name, stops: reply.Stops}
+		r.foreign[id] = foreignHost{instance: host.Instance.Name, stops: reply.Stops}
 	} else {
 		r.readers[id] = true
-		delete(r.strangers, id)
+		delete(r.foreign, id)
 	}
 	return reply.Missing
 }
@@ -81,8 +86,12 @@ func (r *round) hasRead(id string) bool {
 	return r.readers[id]
 }
 
-// count returns the strangers of this round and the earlier ones that remain, and the vote of the hosts in p.
-func (r *round) count(p *route.Placement, earlier map[string]stranger) (map[string]stranger, vote) {
+// count returns the foreign hosts, and the vote of the hosts in p. A foreign host of an earlier round
+// remains one until it reads a mark, withdraws or restarts.
+//
+// A foreign host that is down still votes, because it may only be cut off. Otherwise, if two hosts with
+// different stores lost their link, each would find itself unopposed, and both would accept updates.
+func (r *round) count(p *route.Placement, earlier map[string]foreignHost) (map[string]foreignHost, vote) {
 	var v vote
 	for id, host := range p.Hosts {
 		if !host.Instance.Stored() {
@@ -90,25 +99,25 @@ func (r *round) count(p *route.Placement, earlier map[string]stranger) (map[stri
 		}
 		v.hosts++
 		if host.Local() || r.readers[id] {
-			v.allies++
+			v.sharing++
 		}
 	}
-	strangers := make(map[string]stranger)
-	maps.Copy(strangers, earlier)
-	maps.Copy(strangers, r.strangers)
-	for id, s := range strangers {
+	foreign := make(map[string]foreignHost)
+	maps.Copy(foreign, earlier)
+	maps.Copy(foreign, r.foreign)
+	for id, s := range foreign {
 		host, up := p.Hosts[id]
 		up = up && host.Instance.Name == s.instance
 		down := p.Down[id].Name == s.instance
 		if r.readers[id] || !up && !down {
-			delete(strangers, id)
+			delete(foreign, id)
 			continue
 		}
 		if down {
 			v.hosts++
 		}
-		v.strangers++
+		v.foreign++
 		v.unstopped = v.unstopped || !s.stops
 	}
-	return strangers, v
+	return foreign, v
 }

@@ -18,24 +18,28 @@ const (
 	outvoted                 // the host stops and gives up its keys, until it is part of a majority
 )
 
-// A vote counts the announced hosts of a kind, and the strangers that are down, by the store that they use.
+// A vote counts the announced hosts of a kind, and the foreign hosts that are down, by the store that they use.
 type vote struct {
 	hosts     int
-	allies    int  // have read this host's mark, or are this host
-	strangers int  // are known to use another store
-	unstopped bool // a stranger runs a release that continues in any case
+	sharing   int  // have read this host's mark, or are this host
+	foreign   int  // are known to use another store
+	unstopped bool // a foreign host runs a release that continues in any case
 }
 
 // decide returns the standing of a host after a vote. At most one store has a majority.
+//
+// Suppose that hosts a and b use the database, and c uses a copy. Then c is outvoted, and a and b keep
+// committing. If a and b now stop, c sees no disagreement, but its copy lacks their updates. So c stays
+// outvoted until most of the announced hosts read its mark.
 func decide(previous standing, v vote) standing {
-	hasMajority := 2*v.allies > v.hosts
+	hasMajority := 2*v.sharing > v.hosts
 	switch {
-	case 2*v.strangers > v.hosts:
+	case 2*v.foreign > v.hosts:
 		return outvoted
 	case previous == outvoted && !hasMajority:
 		// The other side has acknowledged updates, so its absence does not make this store right.
 		return outvoted
-	case v.strangers == 0:
+	case v.foreign == 0:
 		return united
 	case hasMajority && !v.unstopped:
 		return majority
@@ -43,28 +47,29 @@ func decide(previous standing, v vote) standing {
 	return stopped
 }
 
-// A stranger is a host that is known to use another store.
-type stranger struct {
+// A foreignHost is a host that is known to use another store.
+type foreignHost struct {
 	instance string
 	stops    bool // see protocol.MarkReply
 }
 
 // A split is a host's knowledge of the hosts that use another store. It is immutable.
 type split struct {
-	standing  standing
-	strangers map[string]stranger // by node ID
+	standing standing
+	foreign  map[string]foreignHost // by node ID
 }
 
 // fences reports whether the host must not use its store.
 func (s split) fences() bool { return s.standing == stopped || s.standing == outvoted }
 
-// cause returns an error that names a stranger, or nil if there is none.
+// cause returns an error with the ID of a host that uses another store, or nil if none is known. It chooses
+// the lowest ID, so that the text stays the same from one audit to the next.
 func (s split) cause() error {
-	if len(s.strangers) == 0 {
+	if len(s.foreign) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: host %s cannot read what this host writes, so one of them uses a copy of the database, or another one; "+
-		"all hosts must share one database", protocol.ErrConfig, slices.Min(slices.Collect(maps.Keys(s.strangers))))
+		"all hosts must share one database", protocol.ErrConfig, slices.Min(slices.Collect(maps.Keys(s.foreign))))
 }
 
 // err describes the split and its effect on the host. It returns nil if the hosts are united.
@@ -74,7 +79,7 @@ func (s split) err() error {
 		return nil
 	case s.standing == majority:
 		return fmt.Errorf("%w; this host continues with the majority", s.cause())
-	case len(s.strangers) == 0:
+	case len(s.foreign) == 0:
 		return fmt.Errorf("%w: most hosts used a copy of the database, or another one, so this host has stopped using its store; "+
 			"check its address, and restart it", protocol.ErrConfig)
 	}

@@ -85,15 +85,18 @@ func (w *witness) verify(ctx context.Context) error {
 		return nil
 	}
 	r, ok := w.beginRound(ctx)
-	if !ok || !r.findStranger(ctx, peers) {
+	if !ok || !r.findForeignHost(ctx, peers) {
 		return nil
 	}
-	return split{strangers: r.strangers}.cause()
+	return split{foreign: r.foreign}.cause()
 }
 
-// review returns the split that follows previous. It asks a sample of the hosts, and all of them
-// while a stranger is known. A failure of either store proves nothing, and nor does a partition. So
-// a stranger remains known until it reads a mark, withdraws or restarts.
+// review finds out which hosts use another store, given the previous result. It normally asks a sample of
+// the hosts to read a new mark. Once one of them is foreign, it asks all, to count the majority.
+//
+// Only a reply about the mark is evidence. A host that cannot be reached, or whose store fails, may be on
+// either side, so it stays foreign if it was. If this host cannot write the mark, or newer marks have
+// displaced it by the end, the round proves nothing, and review returns previous.
 func (w *witness) review(ctx context.Context, previous split) split {
 	peers := w.sample("")
 	if previous.standing != united {
@@ -105,7 +108,7 @@ func (w *witness) review(ctx context.Context, previous split) split {
 		if r, ok = w.beginRound(ctx); !ok {
 			return previous // reporting a failing store is the monitor's job
 		}
-		found := r.findStranger(ctx, peers)
+		found := r.findForeignHost(ctx, peers)
 		if !found && previous.standing == united {
 			return previous
 		}
@@ -114,8 +117,8 @@ func (w *witness) review(ctx context.Context, previous split) split {
 			return previous
 		}
 	}
-	strangers, v := r.count(w.router.Placement(), previous.strangers)
-	return split{standing: decide(previous.standing, v), strangers: strangers}
+	foreign, v := r.count(w.router.Placement(), previous.foreign)
+	return split{standing: decide(previous.standing, v), foreign: foreign}
 }
 
 // keeps reports whether the store still holds a mark, which later marks may have displaced.

@@ -48,8 +48,10 @@ func (a *Announcer) Announce(ctx context.Context, kind string, instance protocol
 	return a.changeLocked(ctx, kind, instance.Name)
 }
 
-// Withdraw removes the announcement of an instance, unless another host has replaced it. The change
-// may take effect even if ctx ends first.
+// Withdraw removes the announcement of an instance. The change may take effect even if ctx ends first.
+//
+// When a program restarts a kind, the new host can announce itself before the old one has withdrawn.
+// Withdraw then does nothing, because it would take the new host out of the ring.
 func (a *Announcer) Withdraw(ctx context.Context, kind string, instance protocol.Instance) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

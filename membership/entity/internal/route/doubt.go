@@ -20,7 +20,7 @@ const DoubtTime = 2 * time.Minute
 // fateTimeout bounds askFate, during which a message occupies a delivery slot.
 const fateTimeout = 2 * time.Second
 
-// A fate is what became of the receipts of a host that is no longer announced.
+// A fate tells whether the receipts of a host that is no longer announced still exist.
 type fate int
 
 const (
@@ -42,6 +42,11 @@ func mayHaveCrashed(d *protocol.Doubt, p *Placement) bool {
 }
 
 // askFate asks the members of p whether the host of an attempt in doubt has drained.
+//
+// Suppose that the host drains and restarts while the sender is cut off from it. The sender then sees only
+// a new instance, exactly as after a crash. But a drain has passed the receipt on, so the message is safe
+// to repeat. The other hosts remember a drain for DoubtTime, and one such reply proves it. A crash follows
+// only if the host has been replaced and all members reply that they know of no drain.
 func (r *Router) askFate(ctx context.Context, p *Placement, d *protocol.Doubt) fate {
 	ctx, cancel := context.WithTimeout(ctx, fateTimeout)
 	defer cancel()

@@ -106,6 +106,10 @@ func (m *Message) Close() {
 // Detach ends the attempts of this host, and returns the argument of [ResumeMessage]. An attempt in
 // flight continues, and counts as one in doubt. Detach reports false, and has no effect, if no other
 // host could continue safely.
+//
+// A draining host detaches its undelivered messages to hand them to another. The attempt in flight may
+// still succeed after that. The next host therefore continues under the same call number, and this one
+// keeps the number open for DoubtTime, so that the receiver keeps the receipt and runs the message once.
 func (m *Message) Detach() (doubt *protocol.Doubt, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -196,8 +200,13 @@ func (m *Message) newDoubtLocked(host Host) *protocol.Doubt {
 	return &protocol.Doubt{Client: m.call.Client, Seq: m.call.Seq, Began: m.call.Began, Host: host.ID, Instance: host.Instance.Name}
 }
 
-// checkRepeatLocked returns an error unless the receipt of the attempt in doubt, if it has one, is at
-// host. It marks the message as lost if that can never be established.
+// checkRepeatLocked returns an error unless it is safe to repeat the attempt in doubt at host. It marks the
+// message as lost if that can never be established.
+//
+// Suppose that host a ran the message in memory, and was cut off before it replied. Host b now owns the
+// key, but the receipt is still at a, so b would run the message again. The message therefore waits until a
+// returns, or is known to have drained. If a has crashed, or DoubtTime passes, the sender cannot learn
+// whether the handler ran, and gives the message up rather than risk a second effect.
 func (m *Message) checkRepeatLocked(r *Router, host Host) error {
 	d, p := m.doubt, r.Placement()
 	if protocol.ParseInstance(d.Instance).Stored() {
@@ -261,8 +270,12 @@ func (m *Message) watchLocked(r *Router) {
 	}
 }
 
-// watchHost asks the host in doubt for its instance until it replies, which shows whether it has
-// survived. The other hosts remember its drain only for a time, and not at all in earlier releases.
+// watchHost asks the host in doubt for its instance until it replies. The same instance shows that the host
+// has survived, with its receipts.
+//
+// Asking only at the next attempt could be too late. While the message waits behind a backlog, the host may
+// return, drain and restart, which looks like a crash. The other hosts remember the drain only for
+// DoubtTime, and not at all if they run an earlier release.
 func (m *Message) watchHost(r *Router, d *protocol.Doubt) {
 	instance := r.awaitInstance(d.Host)
 	m.mu.Lock()

@@ -17,7 +17,11 @@ type openCalls struct {
 	byKey       map[string][]uint64 // ascending
 }
 
-// attempt opens the call of inv if this is its first attempt, and sets its low-water mark.
+// attempt numbers the call of inv if this is its first attempt, and sets its low-water mark: the lowest
+// number among this router's open calls to the key. The entity drops the receipts below it.
+//
+// Suppose that the reply to call 7 is lost, while call 8 to the same key succeeds. Call 9 then carries the
+// mark 7, not 9, so the receipt is still there when call 7 is repeated.
 func (o *openCalls) attempt(key string, inv *protocol.Invocation) {
 	first := inv.Seq == 0
 	if first {

@@ -82,8 +82,17 @@ type call struct {
 	storeBackoff flow.Backoff // between the attempts that the store has failed
 }
 
-// run makes the attempts of a call, inside the node's outgoing interceptors. The first attempt assumes
-// that the entity is active.
+// run makes the attempts of a call, inside the node's outgoing interceptors.
+//
+// The first attempt goes straight to the entity's server at the key's owner, which is one round trip if the
+// entity is active. If it is dormant or has moved, no such server exists, and the attempt is not delivered.
+// The next iteration reads the placement again, asks the owner to activate the entity, and sends the call
+// once more.
+//
+// Suppose instead that the owner commits, and crashes before it replies. classify marks the call as in
+// doubt, and allows another attempt only if the call is idempotent or the host keeps receipts. That attempt
+// has the same number, so the new owner finds the receipt and returns the stored result. If the time runs
+// out first, giveUp reports that the outcome is unknown.
 func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 	if c.router.intercepts && !c.intercepted {
 		return intercept[Rep](ctx, c)
@@ -364,9 +373,12 @@ func (c *call) awaitStore(ctx context.Context, last *Placement) {
 	c.storeBackoff.Wait(ctx, limit, last.Outdated)
 }
 
-// noteStoreFailure remembers a failure of the store, and after one returns the time that another
-// attempt needs. One that the deadline cut short would make the outcome unknown, although the
-// call has had no effect. The attempt's start is zero if it was not recorded.
+// noteStoreFailure remembers a failure of the store, and returns the time that must be left for another
+// attempt to begin. began is the start of the failed attempt, or zero if that was not recorded.
+//
+// During an outage, each attempt can fail with the certainty that it had no effect. If one more began just
+// before the deadline, it would time out in flight, and the caller would be told that the outcome is
+// unknown. The reserve ends the call slightly early instead, with the definite error.
 func (c *call) noteStoreFailure(err error, began time.Time) (reserve time.Duration) {
 	if !storeFailed(err) {
 		return 0
@@ -398,8 +410,12 @@ func (c *call) expired(ctx context.Context, reserve time.Duration) bool {
 	return time.Now().After(c.cutoff)
 }
 
-// giveUp returns the error of a call whose last attempt failed with err. Once an attempt is in
-// doubt, only a receipt settles the call.
+// giveUp returns the error of a call whose last attempt failed with err.
+//
+// The last error alone can mislead. Suppose that the first attempt timed out after it was sent, and the
+// second could not be delivered. "Not delivered" would invite the caller to repeat a call that may have
+// committed. So while any attempt is in doubt, the error wraps protocol.ErrUnknownOutcome, and no cause
+// that implies that the call had no effect.
 func (c *call) giveUp(ctx context.Context, err error) error {
 	if errors.Is(err, protocol.ErrNoTurn) { // the message keeps its doubt
 		return err

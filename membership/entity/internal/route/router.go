@@ -40,6 +40,9 @@ func (r *Router) Cluster() *membership.Cluster { return r.cluster }
 func (r *Router) Kind() string { return r.kind }
 
 // Placement returns the placement for the node's current membership.
+//
+// After a change of membership, many calls find the placement stale at once. The first to take the lock
+// computes the new one, and the others find it when they check again.
 func (r *Router) Placement() *Placement {
 	if p := r.placement.Load(); p != nil && !p.Stale() {
 		return p
@@ -160,9 +163,14 @@ func (r *Router) acknowledge(host Host, key string, client, seq uint64) {
 	})
 }
 
-// whileOwner returns a context that is canceled when key has another owner, because a host that has
-// failed silently never answers. A former owner that is still live first gets the time grace, to finish
-// a running handler. The check starts after delay, so that a short call needs no goroutine.
+// whileOwner returns a context that is canceled once key has another owner.
+//
+// If the owner's machine loses power, a request to it gets neither a reply nor an error. The call would use
+// up its deadline, although another host takes the key within seconds. Canceling the attempt lets the
+// caller repeat it there. In a planned move, however, the former owner is live and may be running the
+// handler, so it first gets the time grace to reply.
+//
+// The check starts after delay, so that a short call needs no goroutine.
 func (r *Router) whileOwner(ctx context.Context, key, owner string, delay, grace time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(delay, func() {

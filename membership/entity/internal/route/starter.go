@@ -4,6 +4,9 @@ package route
 type Starter func(key string) bool
 
 // SetStarter lets calls start local entities without asking the host's server, until remove is called.
+//
+// The next host of the kind may set its starter before the previous host has called remove, so remove
+// clears only its own.
 func (r *Router) SetStarter(start Starter) (remove func()) {
 	r.starter.Store(&start)
 	return func() { r.starter.CompareAndSwap(&start, nil) }

@@ -14,6 +14,10 @@ import (
 // AwaitTurn waits until the owner of key grants a turn for a message or an alarm, and returns its ticket.
 // It returns 0 if ctx ends, the key moves or the request fails. A delivery may follow in any case,
 // because only the receiver enforces its limits.
+//
+// A turn is the owner's permission to start one delivery within the kind's limits. The owner may grant it
+// just as this side stops waiting, and it would then stay reserved until it expires. The caller therefore
+// chooses the ticket, so that it can forfeit a turn whose reply it never received.
 func (r *Router) AwaitTurn(ctx context.Context, key string, urgent bool) (ticket uint64) {
 	owner, ok := r.Placement().HostOf(key)
 	if !ok {
