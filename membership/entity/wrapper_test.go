@@ -131,3 +131,40 @@ func TestWrapperThatTranslatesRowsIsNotBypassed(t *testing.T) {
 		})
 	}
 }
+
+func TestIdleHostSpacesOutCostlyClaims(t *testing.T) {
+	const ms = time.Millisecond
+	tests := []struct {
+		name           string
+		atStart, later time.Duration // of a claim
+		least, most    int64         // claims in a minute
+	}{
+		{"a backup begins", ms, 60 * ms, 15, 25},
+		{"the host starts during a backup", 400 * ms, 400 * ms, 5, 7},
+		{"a backup ends", 400 * ms, ms, 100, 120},
+		{"the store is only distant", 60 * ms, 60 * ms, 100, 120},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				claimsTake := func(d time.Duration) {
+					b.store.before(opClaim, func(ctx context.Context, _ storeOp) error { return spend(ctx, d) })
+				}
+				claimsTake(tt.atStart)
+				b.reopen(struct{ entity.TxStore }{b.store})
+				elapse(20 * time.Second)
+				claimsTake(tt.later)
+				elapse(20 * time.Second)
+
+				b.store.claims.Store(0)
+				elapse(time.Minute)
+				if n := b.store.claims.Load(); n < tt.least || n > tt.most {
+					t.Errorf("got %d claims in a minute, want %d to %d", n, tt.least, tt.most)
+				}
+				b.enqueueEach(1, "a")
+				elapse(11 * time.Second)
+				b.wantBalance("a", 1)
+			})
+		})
+	}
+}

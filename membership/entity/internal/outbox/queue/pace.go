@@ -110,10 +110,15 @@ func (f *floor) observe(from time.Time, took time.Duration) {
 		}
 		return
 	}
-	// A read is also slow during a burst, or if it opens a connection. Only a lasting cost may hide rows for long.
-	limit := min(max(2*f.spacing, policy.PollInterval), maxFullInterval)
-	f.spacing = min(fullSpacing*(took-f.quickest), limit)
+	f.spacing = nextSpacing(f.spacing, took-f.quickest)
 	f.delayFull(f.spacing)
+}
+
+// nextSpacing returns the pause after a read without a floor, given its cost and the previous such pause.
+func nextSpacing(previous, cost time.Duration) time.Duration {
+	// A read is also slow during a burst, or if it opens a connection. Only a lasting cost may hide rows for long.
+	limit := min(max(2*previous, policy.PollInterval), maxFullInterval)
+	return min(fullSpacing*cost, limit)
 }
 
 // delayFull keeps the floor in use for at least d.
