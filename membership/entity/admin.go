@@ -183,7 +183,7 @@ func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err erro
 // In store mode, dropping an alarm between its batches needs a [LeaseStore]; see [Tx.Continue].
 //
 // If a host did not answer, the error wraps [ErrIncomplete]. A row that was found is still deleted, but that
-// host may start its handler.
+// host may start its handler. No host can have taken a parked or delayed row, so its drop succeeds regardless.
 func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err

@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -67,6 +68,41 @@ func TestDropMessagesStopsAKeyThatSendsToItself(t *testing.T) {
 		elapse(time.Minute)
 		b.wantBalance("runaway", before["runaway"]+1000)
 	})
+}
+
+func TestDropOfIdleRowsNeedsNoOtherHost(t *testing.T) {
+	for name, absence := range map[string]time.Duration{"silent": 0, "down": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			withBanks(t, 3, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+				const messages = 20 // more than the first listing has
+				refuse := func(*accountTx) error { return errOverdrawn }
+				b.onDeposit.Store(&refuse)
+				b.onAlarm.Store(&refuse)
+				key, a := b.keyOf("n2"), b.localAdmin()
+				b.remind(key, time.Second)
+				b.flood(key, key, messages)
+				elapse(20 * time.Second)
+				rows := b.queuedRows(messages + 1)
+				if b.kind.Store != nil {
+					b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
+						deposit.SendAt(tx, key, 1, time.Now().Add(time.Hour))
+						return nil, nil
+					})
+					delayed, err := a.Delayed(t.Context(), "account", 10)
+					b.succeed(err)
+					rows = append(rows, delayed[0])
+				}
+
+				b.Partition("n3")
+				elapse(absence)
+				for _, row := range slices.Backward(rows) {
+					if found, err := a.Drop(b.within(time.Second), "account", row.ID); !found || err != nil {
+						t.Fatalf("Drop of %+v = %t, %v, want true", row, found, err)
+					}
+				}
+			})
+		})
+	}
 }
 
 // A listingStore has only the optional interface of the first release with methods.

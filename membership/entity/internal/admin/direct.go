@@ -105,7 +105,7 @@ func (d Direct) drop(ctx context.Context, event string, q Request) (r Reply, err
 	}
 	dropped := func(row store.Row) bool { return row.ID == q.Name }
 	if event == DropEvent {
-		r.Found, err = d.repair(ctx, q, d.Client.Drop)
+		r, err = d.dropRow(ctx, q)
 	} else {
 		dropped = func(row store.Row) bool { return row.Key == string(q.Key) && !row.IsAlarm() }
 		r.Count, err = d.Client.DropMessages(ctx, q.Kind, string(q.Key))
@@ -114,6 +114,13 @@ func (d Direct) drop(ctx context.Context, event string, q Request) (r Reply, err
 		err = errLeased
 	}
 	return r, err
+}
+
+func (d Direct) dropRow(ctx context.Context, q Request) (Reply, error) {
+	pending := func(ctx context.Context, limit int) ([]store.Row, error) { return d.Queue.List(ctx, q.Kind, limit) }
+	idleUntil := listings{pending, d.Delayed}.idleUntil(ctx, q.Name)
+	found, err := d.repair(ctx, q, d.Client.Drop)
+	return Reply{Found: found, Idle: found && time.Now().Before(idleUntil)}, err
 }
 
 // taken returns the rows that hosts may be about to run. It must precede a deletion, which removes the

@@ -171,7 +171,8 @@ func (g *Gateway) aroundOwner(ctx context.Context, event string, q Request) (Rep
 }
 
 // toAllTwice forwards a drop to every member, and then confirms it. One host deletes the row, and another
-// may have taken it in the meantime. A host that is cut off owns every key in its own view, so each must answer.
+// may have taken it in the meantime. A host that is cut off owns every key in its own view, so each must answer,
+// unless the row was idle.
 func (g *Gateway) toAllTwice(ctx context.Context, event string, q Request) (Reply, error) {
 	first := ctx
 	if deadline, ok := ctx.Deadline(); ok { // a silent member must not use up the time of the confirmation
@@ -180,7 +181,7 @@ func (g *Gateway) toAllTwice(ctx context.Context, event string, q Request) (Repl
 		defer cancel()
 	}
 	r, err := g.toAll(first, event, q)
-	if !r.Found {
+	if !r.Found || r.Idle {
 		return r, err
 	}
 	q.Confirms = true
@@ -284,7 +285,10 @@ func (g *Gateway) toAll(ctx context.Context, event string, q Request) (all Reply
 
 // merge adds the reply of one host to r, and its latest errors to failures.
 func (r *Reply) merge(other Reply, limit int, failures map[string]store.LastError) {
-	r.Found = r.Found || other.Found
+	if other.Found {
+		r.Idle = other.Idle && (r.Idle || !r.Found) // each host that has found the row must agree
+		r.Found = true
+	}
 	r.Count += other.Count
 	r.Loads = topKeys(append(r.Loads, other.Loads...), limit)
 	r.Pending = oldest(append(r.Pending, other.Pending...), limit)

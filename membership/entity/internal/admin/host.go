@@ -235,15 +235,12 @@ func (h *Host) describeRows(ctx context.Context, rows []store.Row, limit int) Re
 }
 
 func describeRow(m store.Row) Pending {
-	p := Pending{ID: m.ID, Kind: m.Kind, Key: url.PathEscape(m.Key), Method: m.Method, Created: m.Created, Attempts: m.Attempts}
+	p := Pending{ID: listedID(m), Kind: m.Kind, Key: url.PathEscape(m.Key), Method: m.Method, Created: m.Created, Attempts: m.Attempts}
 	p.Status, p.Error = cmp.Or(string(m.Status), "waiting"), wire.Cut(m.Error, store.MaxBriefErrorLen)
 	p.Parked = m.Status == store.StatusParked
 	p.Postponed = m.Status == store.StatusPostponed && time.Until(m.Due) > 0
 	if p.Parked && m.Crashes == store.MaxCrashes {
 		p.Error = policy.CrashedText
-	}
-	if p.ID == "" {
-		p.ID = store.FailureKey("", m.Key, "")
 	}
 	var body protocol.MessageBody
 	if wire.Unmarshal(m.Body, &body) == nil && len(body.Argument()) <= maxPendingRequest {
@@ -252,20 +249,16 @@ func describeRow(m store.Row) Pending {
 	return p
 }
 
-func (h *Host) handleRetry(ctx context.Context, q Request) (Reply, error) {
-	found, err := h.Outbox.Retry(ctx, q.Name, h.isReader(q))
-	return Reply{Found: found}, err
+// listedID returns the ID by which an operator names a row. An alarm in memory has none of its own.
+func listedID(r store.Row) string {
+	if r.ID == "" {
+		return store.FailureKey("", r.Key, "")
+	}
+	return r.ID
 }
 
-func (h *Host) handleDrop(ctx context.Context, q Request) (Reply, error) {
-	if q.Confirms {
-		h.Outbox.Dropped(q.Name)
-		return Reply{}, nil
-	}
-	found, err := h.Outbox.Drop(ctx, q.Name, h.isReader(q))
-	if found && err == nil {
-		h.Log.Warn("an operator dropped an entity message or alarm", "id", q.Name)
-	}
+func (h *Host) handleRetry(ctx context.Context, q Request) (Reply, error) {
+	found, err := h.Outbox.Retry(ctx, q.Name, h.isReader(q))
 	return Reply{Found: found}, err
 }
 

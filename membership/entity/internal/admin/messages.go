@@ -121,6 +121,7 @@ type Reply struct {
 	Count    int                        `cbor:"9,keyasint,omitempty"` // of the rows that were retried, dropped or purged
 
 	Misconfigured bool `cbor:"21,keyasint,omitempty"` // Outcome is an ErrConfig, which has no code
+	Idle          bool `cbor:"25,keyasint,omitempty"` // no host can have taken the row that a drop has found
 
 	Schema     Schema     `cbor:"30,keyasint,omitzero"`
 	Listed     []NewState `cbor:"31,keyasint,omitempty"` // with only their keys

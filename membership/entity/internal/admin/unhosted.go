@@ -59,7 +59,7 @@ func (g *Gateway) toStores(ctx context.Context, event string, q Request, partial
 		if errors.Is(err, protocol.ErrNotHosted) || errors.Is(err, protocol.ErrOldHost) {
 			continue
 		}
-		if err == nil && storeEvents[event].stops {
+		if err == nil && storeEvents[event].stops && !r.Idle {
 			err = g.checkDownHosts(q.Kind)
 		}
 		return r, err

@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// This file drops one row, and finds out whether any host can have taken it.
+
+// firstRows is the size of the first listing in which a drop looks for its row. A script that drops rows in the
+// order of their listing needs no other.
+const firstRows = 16
+
+func (h *Host) handleDrop(ctx context.Context, q Request) (Reply, error) {
+	if q.Confirms {
+		h.Outbox.Dropped(q.Name)
+		return Reply{}, nil
+	}
+	reader := h.isReader(q)
+	lists := listings{pending: func(ctx context.Context, limit int) ([]store.Row, error) {
+		return h.Outbox.Pending(ctx, limit, reader)
+	}}
+	if reader {
+		lists.delayed = h.Delayed
+	}
+	idleUntil := lists.idleUntil(ctx, q.Name)
+	found, err := h.Outbox.Drop(ctx, q.Name, reader)
+	if found && err == nil {
+		h.Log.Warn("an operator dropped an entity message or alarm", "id", q.Name)
+	}
+	return Reply{Found: found, Idle: time.Now().Before(idleUntil)}, err
+}
+
+// listings are the sources from which an operator gets the ID of a row. A store cannot read a row by its ID.
+type listings struct {
+	pending func(ctx context.Context, limit int) ([]store.Row, error)
+	delayed func(ctx context.Context, limit int) ([]store.Message, error) // may be nil
+}
+
+// idleUntil returns the time before which no host takes a parked, postponed or delayed row. It returns the zero
+// time for any other row, and for one that it cannot list: the drop then only needs its confirmations.
+func (l listings) idleUntil(ctx context.Context, id string) time.Time {
+	if deadline, ok := ctx.Deadline(); ok { // a slow listing must leave time for the deletion
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	for _, limit := range []int{firstRows, MaxRows} {
+		rows, _ := l.pending(ctx, limit)
+		if i := slices.IndexFunc(rows, func(r store.Row) bool { return listedID(r) == id }); i >= 0 {
+			return pendingIdleUntil(rows[i])
+		}
+		var messages []store.Message
+		if l.delayed != nil {
+			messages, _ = l.delayed(ctx, limit)
+		}
+		for _, m := range messages {
+			if m.ID == id && m.Attempts == 0 { // an operator's retry runs a message before its time
+				return m.Due.Add(-policy.Lookahead)
+			}
+		}
+		if len(rows) < limit && len(messages) < limit {
+			break
+		}
+	}
+	return time.Time{}
+}
+
+func pendingIdleUntil(r store.Row) time.Time {
+	switch r.Status {
+	case store.StatusParked:
+		return time.Now().Add(store.ParkDelay) // in memory mode, its Due is not that time
+	case store.StatusPostponed:
+		return r.Due.Add(-policy.Lookahead)
+	}
+	return time.Time{}
+}
