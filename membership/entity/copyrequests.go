@@ -13,6 +13,9 @@ import (
 
 // This file adds the request IDs of busy keys to a copy. A [BulkStore] does not list them.
 
+// inlinePageBytes is the growth of records at which [copyEnd.inlineRequests] ends a page.
+const inlinePageBytes = 4 << 20
+
 // A requestVisitor receives a page of the rows of one key.
 type requestVisitor func(ctx context.Context, kind, key string, rows []store.Request) error
 
@@ -53,12 +56,49 @@ func (e copyEnd) walkRequestsOf(ctx context.Context, r StoredRecord, d *digest, 
 }
 
 func (e copyEnd) writeRequests(ctx context.Context, kind, key string, rows []store.Request) error {
-	requests := e.requests()
-	if !requests.Exists() {
-		return fmt.Errorf("%w: the source has request IDs in a table that the destination lacks; migrate it, or wait until they have expired", ErrConfig)
-	}
-	if err := requests.Write(ctx, kind, key, rows); err != nil {
+	if err := e.requests().Write(ctx, kind, key, rows); err != nil {
 		return fmt.Errorf("write to the destination: %w", err)
 	}
 	return nil
+}
+
+// inlineRequests gives the first records the form that they have in a store without the table. It returns
+// those, and the records that must wait for the next page.
+func (e copyEnd) inlineRequests(ctx context.Context, records []StoredRecord) (page, rest []StoredRecord, _ error) {
+	growth := 0
+	for i, r := range records {
+		if growth >= inlinePageBytes {
+			return page, records[i:], nil
+		}
+		meta, err := e.inlinedMeta(ctx, r)
+		if err != nil {
+			return nil, nil, err
+		}
+		growth += len(meta) - len(r.Meta)
+		r.Meta = meta
+		page = append(page, r)
+	}
+	return page, nil, nil
+}
+
+// inlinedMeta returns the metadata of r with all of its request IDs. It omits the expired ones, so that an
+// earlier copy still equals its source.
+func (e copyEnd) inlinedMeta(ctx context.Context, r StoredRecord) ([]byte, error) {
+	meta, _ := dedup.ParseMeta(r.Meta) // unreadable metadata is copied as it is
+	if meta.Moved == (dedup.Moved{}) && !meta.HasRequests() {
+		return r.Meta, nil
+	}
+	meta.ExpireRequests(e.began)
+	err := e.walkRequestsOf(ctx, r, new(digest), func(_ context.Context, kind, key string, rows []store.Request) error {
+		if err := meta.InlineRequests(rows); err != nil {
+			return fmt.Errorf("%w: key %q of kind %s does not fit a destination without the table of request IDs: %v; see docs/how-to/move-to-another-store.md",
+				ErrConfig, key, kind, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	meta.Moved = dedup.Moved{}
+	return meta.Encode()
 }

@@ -58,6 +58,9 @@ type CopyStats struct {
 // The destination gets an identity of its own, so hosts of the two stores refuse to work together.
 // CopyStore holds a few MiB of rows at a time.
 //
+// The store of another module keeps a key's request IDs in its record, which holds 2,000 with 256 KiB of
+// replies. If a key has more, the error wraps [ErrConfig] and names it.
+//
 // It then seals the source: [Start] refuses a sealed store, and a host that is still running fails its
 // calls, until [UnsealStore] is called. A read-only source stays unsealed, which
 // CopyStats.Unsealed reports; nothing then keeps others from writing it. CopyStore waits for a
@@ -82,7 +85,9 @@ func CopyStore(ctx context.Context, c CopyConfig) (CopyStats, error) {
 	log := cmp.Or(c.Logger, slog.Default())
 	timeout := cmp.Or(c.StoreTimeout, time.Minute)
 	now := time.Now()
-	stats, err := copyStore(ctx, copyEnd{from, "source", log, timeout, now}, copyEnd{to, "destination", log, timeout, now})
+	table := store.RequestTableOf(to)
+	inline := table == nil || !table.Exists()
+	stats, err := copyStore(ctx, copyEnd{from, "source", log, timeout, now, inline}, copyEnd{to, "destination", log, timeout, now, inline})
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w; CopyConfig.StoreTimeout is %v", err, timeout)
 	}
@@ -214,6 +219,7 @@ type copyEnd struct {
 	log     *slog.Logger
 	timeout time.Duration
 	began   time.Time // of the copy
+	inline  bool      // the destination lacks the table of request IDs, so they belong in the records
 }
 
 func (e copyEnd) own() store.Backend {
@@ -330,6 +336,12 @@ func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Conte
 			return r.Kind == store.OwnKind && !store.BelongsInCopy(r.Key)
 		})
 		rows.Queue = slices.DeleteFunc(rows.Queue, func(m Message) bool { return m.Kind == store.OwnKind })
+		if e.inline && requests != nil {
+			rows.Records, at.rest, err = e.inlineRequests(ctx, rows.Records)
+			if err != nil {
+				return rows, err
+			}
+		}
 		d.add(rows)
 		if visit == nil || len(rows.Records)+len(rows.Queue) == 0 {
 			return rows, nil
@@ -356,10 +368,16 @@ func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Conte
 type walkPosition struct {
 	cursor        string
 	inQueue, done bool
+	rest          []StoredRecord // of a page that was cut short
 }
 
 // advance returns the next page.
 func (p *walkPosition) advance(ctx context.Context, s BulkStore) (rows Rows, err error) {
+	if len(p.rest) > 0 {
+		rows.Records = p.rest
+		p.rest = nil
+		return rows, nil
+	}
 	if p.inQueue {
 		rows.Queue, p.cursor, err = s.ReadQueue(ctx, p.cursor)
 		p.done = p.cursor == ""

@@ -297,6 +297,69 @@ func TestCopyStoreKeepsRequestRows(t *testing.T) {
 	})
 }
 
+// A foreignStore has only exported methods, like the store of another module.
+type foreignStore struct{ exportedStore }
+
+type exportedStore interface {
+	entity.LeaseStore
+	entity.BulkStore
+}
+
+func TestCopyStorePutsRequestRowsIntoTheRecordsOfAForeignStore(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
+		const wideKeys = 24 // whose replies fill more than one page
+		reply := make([]byte, 200<<10)
+		b.scripts.Store(script("wide"), func(context.Context, *accountTx) ([]byte, error) { return reply, nil })
+		echoAll := func() {
+			for i := range wideKeys {
+				got, err := runScript.CallWithID(t.Context(), b.Node("n1"), "wide"+strconv.Itoa(i), "id", script("wide"))
+				if len(got) != len(reply) || err != nil {
+					t.Fatalf("got a reply of %d bytes and the error %v, want %d bytes", len(got), err, len(reply))
+				}
+			}
+		}
+		b.depositMany("expiring", 1, 20)
+		elapse(40 * time.Second)
+		b.depositMany("k", 1, 600)
+		echoAll()
+		b.hosts["n1"].Close()
+
+		c := entity.CopyConfig{From: b.store, To: foreignStore{storetest.NewMemory()}}
+		for range 2 { // the second call confirms the copy, although IDs have expired since
+			stats, err := entity.CopyStore(t.Context(), c)
+			if keys := stats.States + stats.Deleted; keys != wideKeys+2 || err != nil {
+				t.Fatalf("CopyStore = %v, %v, want %d keys", stats, err, wideKeys+2)
+			}
+			elapse(21 * time.Second)
+		}
+		b.scripts.Store(script("wide"), func(context.Context, *accountTx) ([]byte, error) { return nil, errOverdrawn })
+		b.reopen(c.To)
+		b.depositMany("k", 1, 601)
+		echoAll()
+		b.depositWithID("n1", "expiring", "1", 1, 21, nil)
+	})
+}
+
+func TestCopyStoreNamesAKeyWithTooManyRequestsForAForeignStore(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.depositMany("busy", 1, 2001)
+		b.hosts["n1"].Close()
+		c := entity.CopyConfig{From: b.store, To: foreignStore{storetest.NewMemory()}}
+		if _, err := entity.CopyStore(t.Context(), c); !errors.Is(err, entity.ErrConfig) || !strings.Contains(err.Error(), `"busy"`) {
+			t.Fatalf("got error %v, want an ErrConfig that names the key", err)
+		}
+
+		// This is the manual's remedy.
+		b.kind.KeepRequests = time.Minute
+		elapse(time.Minute)
+		b.reopen(b.store)
+		b.deposit("busy", 1, 2002)
+		b.hosts["n1"].Close()
+		_, err := entity.CopyStore(t.Context(), c)
+		b.succeed(err)
+	})
+}
+
 func TestExportHasTheRequestRowsOfItsStates(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx, a := t.Context(), b.localAdmin()

@@ -144,7 +144,7 @@ func holdsData(result []byte) bool { return len(result) > MaxBareResult }
 // and then the oldest sessions. Refusing calls instead would let one caller block the key.
 func (m *Meta) Trim(now time.Time) {
 	m.rows.trim(now)
-	m.expireRequests(now)
+	m.ExpireRequests(now)
 	size := 0
 	m.sessions = slices.DeleteFunc(m.sessions, func(s session) bool {
 		// A session from the future was written by a host whose clock is wrong.

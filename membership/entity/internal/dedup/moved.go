@@ -2,6 +2,8 @@ package dedup
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -50,6 +52,29 @@ func (m *Meta) MoveRequests(now time.Time) []store.Request {
 	}
 	m.requests = nil
 	return rows
+}
+
+// InlineRequests reverses [Meta.MoveRequests] for some of the rows for which Moved.Has holds. The caller clears
+// Moved after the last of them. If the requests exceed the limits of a record, InlineRequests returns an error,
+// and m must not be stored.
+func (m *Meta) InlineRequests(rows []store.Request) error {
+	var earlier []request
+	for _, row := range rows {
+		reused := slices.ContainsFunc(m.requests, func(r request) bool { return r.ID.Name == row.ID.Name })
+		if !reused {
+			earlier = append(earlier, request{ID: row.ID, Expires: min(row.Expires, m.Moved.Expires), Result: row.Result})
+		}
+	}
+	m.requests = append(earlier, m.requests...) // the latest request stays last
+
+	size := 0
+	for _, r := range m.requests {
+		size += max(len(r.Result)-1, 0)
+	}
+	if len(m.requests) > maxRequests || size > maxRequestResults {
+		return fmt.Errorf("its request IDs exceed the limit of %d, or their replies that of %d KiB", maxRequests, maxRequestResults>>10)
+	}
+	return nil
 }
 
 // movedRequests is the form of the entry metaRequests for a key that has rows. Hosts up to commit 1885cef expect an

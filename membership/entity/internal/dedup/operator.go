@@ -36,7 +36,7 @@ func tagOf(result []byte) []byte { return slices.Clone(result[:min(len(result), 
 // ForExport returns the part of m that identifies work: the occurrences of alarms, and the current requests in the record.
 func (m *Meta) ForExport(now time.Time) Meta {
 	exported := Meta{Occurrences: m.Occurrences, requests: slices.Clone(m.requests), latest: m.latest}
-	exported.expireRequests(now)
+	exported.ExpireRequests(now)
 	return exported
 }
 

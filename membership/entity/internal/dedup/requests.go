@@ -52,7 +52,7 @@ func (m *Meta) LimitRequests(keep time.Duration, now time.Time) {
 
 // FindRequest returns the request in the record that has a name.
 func (m *Meta) FindRequest(name [16]byte, now time.Time) (_ store.Request, found bool) {
-	m.expireRequests(now)
+	m.ExpireRequests(now)
 	for _, r := range m.requests {
 		if r.ID.Name == name {
 			return store.Request{ID: r.ID, Expires: r.Expires, Result: r.Result}, true
@@ -93,7 +93,8 @@ func (m *Meta) LimitResults() {
 	}
 }
 
-func (m *Meta) expireRequests(now time.Time) {
+// ExpireRequests drops the requests that have expired.
+func (m *Meta) ExpireRequests(now time.Time) {
 	m.requests = slices.DeleteFunc(m.requests, func(r request) bool { return !r.Expires.Time().After(now) })
 	if !m.Moved.Any(now) {
 		m.Moved = Moved{}
