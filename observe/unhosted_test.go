@@ -36,11 +36,15 @@ func TestQueueOfAKindWithoutAHostHasItsOwnSeries(t *testing.T) {
 		payments.Close()
 		must(collect.Enqueue(t.Context(), store, "waiting", 0))
 		must(entity.StoreAdmin{Store: store}.Pause(t.Context(), "payment"))
+		remind := entity.Method[int, int]{Kind: "reminder", Name: "send"} // its only row is not due
+		must(remind.EnqueueAt(t.Context(), store, "delayed", 0, time.Now().Add(time.Hour)))
+		must(entity.StoreAdmin{Store: store}.Pause(t.Context(), "reminder"))
 
 		time.Sleep(30 * time.Second)
 		scrape(t, observe.NewCollector(web)).check(t, samples{
 			"entity_parked{kind=payment}": 1, "entity_messages{kind=payment}": 1, "entity_paused{kind=payment}": 1,
 			"entity_parked{kind=order}": 0, "entity_messages{kind=order}": 0, "entity_paused{kind=order}": 0,
+			"entity_messages{kind=reminder}": 0, "entity_paused{kind=reminder}": 1,
 		})
 
 		start(worker, collect)

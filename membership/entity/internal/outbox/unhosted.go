@@ -58,10 +58,12 @@ func (o *Store) inspectsQueue() bool {
 // measureUnhosted returns the host's part of membership.Cluster.Unhosted.
 func (o *Store) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
 	inspects := o.inspectsQueue()
+	var withRows []string // includes the kinds whose rows are not due yet, which no count shows
 	if inspects {
-		kinds, err := o.queue.Kinds(ctx)
+		var err error
+		withRows, err = o.queue.Kinds(ctx)
 		o.LogQueueFailure(err)
-		o.unhosted.add(kinds...)
+		o.unhosted.add(withRows...)
 	}
 	responsible := inspects || !o.queue.HasLeases() // without leases, only its senders know of a kind
 	for _, kind := range o.unhosted.list() {
@@ -74,7 +76,7 @@ func (o *Store) measureUnhosted(ctx context.Context) (queues []membership.Entity
 		switch {
 		case err != nil:
 			o.LogQueueFailure(err)
-		case q.Messages+q.LateAlarms+q.Parked == 0:
+		case q.Messages+q.LateAlarms+q.Parked == 0 && !slices.Contains(withRows, kind):
 			o.unhosted.remove(kind)
 		default:
 			queues = append(queues, q)
