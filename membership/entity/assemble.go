@@ -88,7 +88,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		h.admin.Format = h.mode.format()
 	}
 	if h.admin.StoreID != "" {
-		h.admin.OpenKind = StoreAdmin{Store: o.store}.open
+		h.admin.OpenKind = StoreAdmin{Store: o.store.Store}.open
 	}
 }
 

@@ -73,9 +73,8 @@ type CopyStats struct {
 // CopyStore overwrites nothing else. If the destination has rows, it succeeds if they equal those of
 // the source, and otherwise returns an error that wraps [ErrConfig]. So does an empty source.
 func CopyStore(ctx context.Context, c CopyConfig) (CopyStats, error) {
-	from, fromOK := c.From.(BulkStore)
-	to, toOK := c.To.(BulkStore)
-	if !fromOK || !toOK {
+	from, to := examine(c.From), examine(c.To)
+	if from.bulk.err != nil || to.bulk.err != nil {
 		return CopyStats{}, fmt.Errorf("entity: copy store: %w: From and To must each be a BulkStore, such as that of pgstore.NewTx, but they are a %T and a %T",
 			ErrConfig, c.From, c.To)
 	}
@@ -85,9 +84,10 @@ func CopyStore(ctx context.Context, c CopyConfig) (CopyStats, error) {
 	log := cmp.Or(c.Logger, slog.Default())
 	timeout := cmp.Or(c.StoreTimeout, time.Minute)
 	now := time.Now()
-	table := store.RequestTableOf(to)
-	inline := table == nil || !table.Exists()
-	stats, err := copyStore(ctx, copyEnd{from, "source", log, timeout, now, inline}, copyEnd{to, "destination", log, timeout, now, inline})
+	inline := to.requests == nil || !to.requests.Exists()
+	stats, err := copyStore(ctx,
+		copyEnd{from.bulk.impl, from, "source", log, timeout, now, inline},
+		copyEnd{to.bulk.impl, to, "destination", log, timeout, now, inline})
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w; CopyConfig.StoreTimeout is %v", err, timeout)
 	}
@@ -215,6 +215,7 @@ func plural(n int, noun string) string {
 // A copyEnd is the source or the destination of a copy.
 type copyEnd struct {
 	BulkStore
+	store   *capabilities
 	role    string
 	log     *slog.Logger
 	timeout time.Duration
@@ -228,8 +229,7 @@ func (e copyEnd) own() store.Backend {
 
 // checkDocuments fails if the store would drop a document of rows.
 func (e copyEnd) checkDocuments(rows Rows) error {
-	_, keeps := e.BulkStore.(DocumentStore)
-	if !keeps && slices.ContainsFunc(rows.Records, func(r StoredRecord) bool { return len(r.Document) > 0 }) {
+	if e.store.documents.err != nil && slices.ContainsFunc(rows.Records, func(r StoredRecord) bool { return len(r.Document) > 0 }) {
 		return fmt.Errorf("%w: the source has documents, but the destination is a %T, which is not a DocumentStore", ErrConfig, e.BulkStore)
 	}
 	return nil
@@ -299,8 +299,7 @@ func (e copyEnd) seal(ctx context.Context, before store.ID, copied digest) (Copy
 // mayBeEnqueuing reports whether the cause of a failed seal may be the lock of an application's transaction, whose
 // message the copy cannot see yet.
 func (e copyEnd) mayBeEnqueuing(refusal error) bool {
-	_, joinsTransactions := e.BulkStore.(interface{ In(Execer) Enqueuer })
-	return joinsTransactions && !store.ReadOnly(e.BulkStore, refusal) || errors.Is(refusal, context.DeadlineExceeded)
+	return e.store.joinsTransactions && !store.ReadOnly(e.BulkStore, refusal) || errors.Is(refusal, context.DeadlineExceeded)
 }
 
 // verify returns an error unless the store holds exactly the rows that were copied.

@@ -24,14 +24,13 @@ func (a Admin) Delayed(ctx context.Context, kind string, limit int) ([]Pending, 
 
 // listDelayed returns the next delayed messages to the kind.
 func (o options) listDelayed(ctx context.Context, limit int) ([]store.Message, error) {
-	if _, delays := o.txStore.(Enqueuer); !delays {
+	if !o.hasHandlers || o.store.enqueuer.err != nil { // no message can be delayed
 		return nil, nil
 	}
-	lister, ok := o.txStore.(DelayedLister)
-	if !ok {
-		return nil, fmt.Errorf("%w: Store of type %T is not a DelayedLister", ErrConfig, o.txStore)
+	if err := o.store.delayed.err; err != nil {
+		return nil, err
 	}
-	rows, err := lister.Delayed(ctx, o.name, limit)
+	rows, err := o.store.delayed.impl.Delayed(ctx, o.name, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrStore, err)
 	}

@@ -121,6 +121,11 @@
 //   - [Enqueuer], [BulkEnqueuer] and [TxEnqueuer] accept messages from outside a handler.
 //   - [BulkStore], with [Rows] and [StoredRecord], supports [CopyStore].
 //
+// This set of interfaces is closed. All of them keep working, but none will be added, so a new feature may
+// need one of this module's stores without a wrapper. For any other store of a kind with Handlers, [Start] logs
+// the features that it lacks. Hosts also recognize the methods NativeStore and AroundQueue, which exist only for
+// this project's tests.
+//
 // Package storetest has the conformance suites, and [Write a store] has the steps.
 //
 // [Write a store]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/write-a-store.md

@@ -189,18 +189,18 @@ func (m Method[Req, Rep]) enqueueError(err error) error {
 	return fmt.Errorf("entity: cannot enqueue %q for the kind %q: %w", m.Name, m.Kind, err)
 }
 
-// checkDelays refuses the messages of [Method.SendAt] if s, which is nil in memory mode, would not delay them.
-func checkDelays(s Store, messages []store.Message) error {
-	if _, delays := s.(Enqueuer); delays {
+// checkDelays refuses the messages of [Method.SendAt] if the store would not delay them.
+func checkDelays(s *capabilities, messages []store.Message) error {
+	if s.enqueuer.err == nil {
 		return nil
 	}
 	for _, m := range messages {
 		switch {
 		case m.Due.IsZero():
-		case s == nil:
+		case s.Store == nil:
 			return fmt.Errorf("cannot delay %q: %w; use an alarm", m.Method, ErrNoStore)
 		default:
-			return fmt.Errorf("cannot delay %q: %w: Store of type %T is not an Enqueuer", m.Method, ErrConfig, s)
+			return fmt.Errorf("cannot delay %q: %w", m.Method, s.enqueuer.err)
 		}
 	}
 	return nil

@@ -176,8 +176,7 @@ func CheckKey(key string) error { return protocol.CheckKey(key) }
 // options holds the settings of a Kind that do not depend on S, with defaults applied.
 type options struct {
 	name      string
-	store     Store
-	txStore   TxStore       // the store of a kind with handlers
+	store     *capabilities
 	documents DocumentStore // the store of a kind with a Document
 	pinned    map[string]bool
 	methods   map[string]admin.Method // and views, by name
@@ -203,12 +202,13 @@ type options struct {
 
 // options validates k, and returns its settings.
 func (k *Kind[S]) options() (options, error) {
-	if err := k.validate(); err != nil {
+	s := examine(k.Store)
+	if err := k.validate(s); err != nil {
 		return options{}, err
 	}
 	o := options{
 		name:             k.Name,
-		store:            k.Store,
+		store:            s,
 		pinned:           make(map[string]bool),
 		methods:          make(map[string]admin.Method),
 		idle:             cmp.Or(k.Idle, 2*time.Minute),
@@ -240,11 +240,10 @@ func (k *Kind[S]) options() (options, error) {
 		o.idle = min(o.idle, k.Expire)
 	}
 	if len(k.Handlers) > 0 {
-		o.txStore, _ = k.Store.(TxStore)
 		o.failoverDelay = cmp.Or(k.FailoverDelay, 15*time.Second)
 	}
 	if k.Document != nil {
-		o.documents = k.Store.(DocumentStore)
+		o.documents = s.documents.impl
 	}
 	for _, key := range k.Pinned {
 		o.pinned[key] = true
@@ -257,12 +256,11 @@ func (k *Kind[S]) options() (options, error) {
 	return o, nil
 }
 
-func (k *Kind[S]) validate() error {
-	_, isTxStore := k.Store.(TxStore)
+func (k *Kind[S]) validate(s *capabilities) error {
 	switch {
 	case k.Init == nil && len(k.Handlers) == 0:
 		return fmt.Errorf("%w: Init is nil, and Handlers is empty", ErrConfig)
-	case len(k.Handlers) > 0 && k.Store != nil && !isTxStore:
+	case len(k.Handlers) > 0 && k.Store != nil && s.tx.err != nil:
 		return fmt.Errorf("%w: Handlers need a TxStore, such as that of pgstore.NewTx, but Store is a %T", ErrConfig, k.Store)
 	case min(k.Idle, k.Expire) < 0:
 		return fmt.Errorf("%w: Idle or Expire is negative", ErrConfig)
@@ -289,7 +287,7 @@ func (k *Kind[S]) validate() error {
 	if err := protocol.CheckName("kind", k.Name); err != nil {
 		return err
 	}
-	return cmp.Or(k.validateHandlers(), k.validateDocument())
+	return cmp.Or(k.validateHandlers(), k.validateDocument(s))
 }
 
 func (k *Kind[S]) validateHandlers() error {

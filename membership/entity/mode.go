@@ -58,21 +58,21 @@ type modeParts struct {
 
 // newMode chooses the mode of a kind.
 func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, error) {
-	if o.store == nil {
+	if o.store.Store == nil {
 		return memoryMode{}, nil
 	}
 	return newStoreMode(ctx, o, n, log)
 }
 
-// newStoreMode examines the store of a kind. It starts no background work.
+// newStoreMode opens the store of a kind. It starts no background work.
 func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*storeMode, error) {
-	m := &storeMode{value: o.store, pollers: &n.pollers, keepRequests: o.keepRequests}
-	m.pages = storePages{store: o.store, kind: o.name}
+	m := &storeMode{value: o.store.Store, pollers: &n.pollers, keepRequests: o.keepRequests}
+	m.pages = storePages{o.store, o.name}
 	timed := func(b store.Backend) store.Backend { return store.WithTimeout(b, o.storeTimeout) }
-	if o.txStore == nil { // a kind without handlers needs no queue
+	if !o.hasHandlers { // it needs no queue
 		own := &store.OptionalRecords{Backend: timed(swapBackend{o.store, store.OwnKind})}
 		m.client = newStoreClient(o.store, timed(swapBackend{o.store, o.name}))
-		if _, copies := o.store.(BulkStore); copies { // another store may reject OwnKind
+		if o.store.bulk.err == nil { // another store may reject OwnKind
 			if err := store.CheckUsable(ctx, own.Backend); err != nil {
 				return nil, err
 			}
@@ -95,50 +95,57 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 		return nil, err
 	}
 	m.id = id
-	m.client = newStoreClient(o.store, timed(newTxBackend(o.txStore, o.name)))
+	m.client = newStoreClient(o.store, timed(txBackend{o.store, o.name}))
 	m.client.Fence.WatchID(identity, id)
-	m.requestTable = store.NewRequests(o.store, m.client, m.storedFormat)
+	m.requestTable = store.NewRequests(m.value, m.client, m.storedFormat)
 	m.requestTable.LocateThrough(func(ctx context.Context, kind, key string) error {
-		_, err := o.txStore.Fetch(ctx, kind, key)
+		_, err := o.store.tx.impl.Fetch(ctx, kind, key)
 		return err
 	})
-	records := timed(newTxBackend(o.txStore, store.OwnKind))
-	leases, lacks, err := leasesOf(ctx, o.txStore, records)
-	if err != nil {
+	records := timed(txBackend{o.store, store.OwnKind})
+	if err := o.store.checkLeases(ctx, records); err != nil {
 		return nil, err
 	}
-	if leases == nil && o.maxAttempts > 0 {
+	if o.store.leases.err != nil && o.maxAttempts > 0 {
 		return nil, fmt.Errorf("%w: MaxAttempts needs a LeaseStore, but Store is a %T, which is none or has failed the check of its leases",
-			ErrConfig, o.store)
+			ErrConfig, m.value)
 	}
-	q := newQueue(o.txStore, leases)
-	m.pages.translates = q.translates
+	q := txQueue{o.store}
 	m.queue = store.NewQueueClient(q, m.client, o.name)
 	m.checked = health.Store{Client: m.client, Identity: identity, Records: records, Queue: q}
-	m.rows, err = queue.Open(ctx, queue.Config{
-		Kind: o.name, Log: log, Timeout: o.storeTimeout, Lacks: lacks,
-		Client: m.queue, Leases: leases, Table: store.TableOf(o.store), Errors: store.ErrorLog{Records: records, Client: m.client},
-	})
+	m.rows, err = m.openQueue(ctx, o, log)
 	if err != nil {
 		return nil, err
 	}
 	m.newOutbox = func(deliveries dispatch.Config, p *queue.Poller) storeOutbox {
 		c := scheduler.Config{Config: deliveries, Queue: m.rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
-		if _, drops := o.txStore.(QueueAdmin); drops {
+		if o.store.admin.err == nil {
 			c.Drop = m.queue.Drop
 		}
 		out := outbox.NewStore(c, m.queue, records)
-		store.Listen(c.Life, o.store, o.name, out.Wake)
+		store.Listen(c.Life, m.value, o.name, out.Wake)
 		return storeOutbox{out, out, out.Sent}
 	}
 	return m, nil
 }
 
+// openQueue opens the stored queue of a kind with handlers.
+func (m *storeMode) openQueue(ctx context.Context, o options, log *slog.Logger) (*queue.Queue, error) {
+	c := queue.Config{
+		Kind: o.name, Log: log, Timeout: o.storeTimeout, Lacks: o.store.warning(),
+		Client: m.queue, Table: o.store.table, Errors: store.ErrorLog{Records: m.checked.Records, Client: m.client},
+	}
+	if o.store.leases.err == nil {
+		c.Leases = leases{o.store.leases.impl}
+	}
+	return queue.Open(ctx, c)
+}
+
 // newStoreClient returns a client of b, which is a backend of s.
-func newStoreClient(s Store, b store.Backend) *store.Client {
+func newStoreClient(s *capabilities, b store.Backend) *store.Client {
 	c := store.NewClient(b)
-	if r, ok := s.(interface{ Reconnects() uint64 }); ok {
-		c.Fence.WatchReconnects(r.Reconnects)
+	if s.reconnector != nil {
+		c.Fence.WatchReconnects(s.reconnector.Reconnects)
 	}
 	return c
 }

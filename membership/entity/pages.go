@@ -9,21 +9,20 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// scanPage is the number of keys that a scan requests from a store at once.
+const scanPage = 1000
+
 // storePages implements admin.Pages.
 type storePages struct {
-	store Store
-	kind  string
-
-	// translates reports a wrapper whose inherited methods would bypass its translation of rows.
-	translates bool
+	*capabilities
+	kind string
 }
 
 func (p storePages) Scan(ctx context.Context, cursor string, visit protocol.Visitor) (string, error) {
-	scanner, ok := p.store.(Scanner)
-	if !ok {
-		return "", fmt.Errorf("%w: Store of type %T is not a Scanner", ErrConfig, p.store)
+	if p.scanner.err != nil {
+		return "", p.scanner.err
 	}
-	page, next, err := scanner.Scan(ctx, p.kind, cursor, scanPage)
+	page, next, err := p.scanner.impl.Scan(ctx, p.kind, cursor, scanPage)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrStore, err)
 	}
@@ -36,14 +35,10 @@ func (p storePages) Scan(ctx context.Context, cursor string, visit protocol.Visi
 }
 
 func (p storePages) Purge(ctx context.Context, cursor string, age time.Duration) (int, string, error) {
-	purger, ok := p.store.(Purger)
-	if !ok {
-		return 0, "", fmt.Errorf("%w: Store of type %T is not a Purger", ErrConfig, p.store)
+	if p.purger.err != nil {
+		return 0, "", p.purger.err
 	}
-	if p.translates && embeds[Purger](p.store) {
-		return 0, "", fmt.Errorf("%w: Store of type %T translates rows, which the Purge that it inherits would bypass", ErrConfig, p.store)
-	}
-	purged, next, err := purger.Purge(ctx, p.kind, cursor, age)
+	purged, next, err := p.purger.impl.Purge(ctx, p.kind, cursor, age)
 	if err != nil {
 		return 0, "", fmt.Errorf("%w: %v", ErrStore, err)
 	}
@@ -51,27 +46,23 @@ func (p storePages) Purge(ctx context.Context, cursor string, age time.Duration)
 }
 
 func (p storePages) EnableDocuments(ctx context.Context) error {
-	documents, ok := p.store.(DocumentStore)
-	if !ok {
-		return fmt.Errorf("%w: Store of type %T is not a DocumentStore", ErrConfig, p.store)
+	if p.documents.err != nil {
+		return p.documents.err
 	}
-	return documents.EnableDocuments(ctx)
+	return p.documents.impl.EnableDocuments(ctx)
 }
 
 func (p storePages) Records(ctx context.Context, cursor string, visit func(kind, key string, r store.Record)) (string, error) {
-	bulk, err := p.bulk()
-	if err != nil {
-		return "", err
+	if p.bulk.err != nil {
+		return "", p.bulk.err
 	}
-	page, next, err := bulk.ReadRecords(ctx, cursor)
+	page, next, err := p.bulk.impl.ReadRecords(ctx, cursor)
 	if err != nil {
 		return "", fmt.Errorf("%w: %v", ErrStore, err)
 	}
-	wrapper, wraps := p.store.(TxStore)
-	wraps = wraps && embeds[BulkStore](p.store)
 	for _, r := range page {
-		if wraps { // it may translate the states, as by encrypting them
-			r.Record, err = wrapper.Fetch(ctx, r.Kind, r.Key)
+		if p.bulk.inherited && p.tx.err == nil { // the wrapper may translate the states, as by encrypting them
+			r.Record, err = p.tx.impl.Fetch(ctx, r.Kind, r.Key)
 			if err != nil {
 				return "", fmt.Errorf("%w: %v", ErrStore, err)
 			}
@@ -82,11 +73,10 @@ func (p storePages) Records(ctx context.Context, cursor string, visit func(kind,
 }
 
 func (p storePages) Queue(ctx context.Context, cursor string) ([]store.Message, string, error) {
-	bulk, err := p.bulk()
-	if err != nil {
-		return nil, "", err
+	if p.bulk.err != nil {
+		return nil, "", p.bulk.err
 	}
-	rows, next, err := bulk.ReadQueue(ctx, cursor)
+	rows, next, err := p.bulk.impl.ReadQueue(ctx, cursor)
 	if err != nil {
 		return nil, "", fmt.Errorf("%w: %v", ErrStore, err)
 	}
@@ -94,24 +84,15 @@ func (p storePages) Queue(ctx context.Context, cursor string) ([]store.Message, 
 }
 
 func (p storePages) WriteQueue(ctx context.Context, messages []store.Message) error {
-	bulk, err := p.bulk()
-	if err != nil {
-		return err
+	if p.bulk.err != nil {
+		return p.bulk.err
 	}
 	var rows Rows
 	for _, m := range messages {
 		rows.Queue = append(rows.Queue, Message(m))
 	}
-	if err := bulk.WriteRows(ctx, rows); err != nil {
+	if err := p.bulk.impl.WriteRows(ctx, rows); err != nil {
 		return fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
 	}
 	return nil
-}
-
-func (p storePages) bulk() (BulkStore, error) {
-	bulk, ok := p.store.(BulkStore)
-	if !ok || p.translates && embeds[BulkStore](p.store) {
-		return nil, fmt.Errorf("%w: Store of type %T is not a BulkStore, or translates the rows of one", ErrConfig, p.store)
-	}
-	return bulk, nil
 }

@@ -29,6 +29,7 @@ type program[S any] struct {
 	guard    *actor.Guard
 	pause    *pause.Switch
 	routes   *route.Registry
+	store    *capabilities
 	storeID  string        // of the store that holds the kind's messages; empty in memory mode
 	format   *store.Format // of that store, or nil
 
@@ -46,7 +47,7 @@ func newProgram[S any](k Kind[S], o options, h *Host, guard *actor.Guard) *progr
 	p := &program[S]{
 		kind: k, pinned: o.pinned, maxState: o.maxState, guard: guard,
 		cluster: h.cluster, pause: h.pause, routes: nodeOf(h.cluster).routes, storeID: h.mode.storeID(),
-		format: h.mode.format(),
+		store: o.store, format: h.mode.format(),
 	}
 	for _, handler := range k.Handlers {
 		if handler.isAlarm() {

@@ -12,13 +12,12 @@ import (
 // This file applies Kind.Document.
 
 // validateDocument checks that a kind with a Document has a place for it.
-func (k *Kind[S]) validateDocument() error {
-	_, supported := k.Store.(DocumentStore)
+func (k *Kind[S]) validateDocument(s *capabilities) error {
 	switch {
 	case k.Document == nil:
 	case k.Store == nil || len(k.Handlers) == 0:
 		return fmt.Errorf("%w: Document needs a Store and Handlers", ErrConfig)
-	case !supported:
+	case s.documents.err != nil:
 		return fmt.Errorf("%w: Document needs a DocumentStore, but Store is a %T", ErrConfig, k.Store)
 	}
 	return nil

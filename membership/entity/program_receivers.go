@@ -20,7 +20,7 @@ var errReceiverInMemory = fmt.Errorf("%w: it is in memory mode", protocol.ErrOth
 // checkReceivers refuses messages that could never arrive, because no host of their kind reads the store to
 // which they would be committed.
 func (p *program[S]) checkReceivers(ctx context.Context, messages []store.Message) error {
-	if err := checkDelays(p.kind.Store, messages); err != nil {
+	if err := checkDelays(p.store, messages); err != nil {
 		return err
 	}
 	if p.storeID == "" {

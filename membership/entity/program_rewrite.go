@@ -30,13 +30,12 @@ func (p *program[S]) Schema() admin.Schema {
 
 // listKeys is the admin.Lister of a kind.
 func (o options) listKeys(ctx context.Context, at admin.Position, limit int) (keys []admin.NewState, next string, err error) {
-	scanner, scans := o.store.(Scanner)
 	switch {
-	case !scans:
-		return nil, "", fmt.Errorf("%w: Store of type %T is not a Scanner", ErrConfig, o.store)
+	case o.store.scanner.err != nil:
+		return nil, "", o.store.scanner.err
 	case !at.Documents:
 		var page []Entry
-		page, next, err = scanner.Scan(ctx, o.name, string(at.Cursor), limit)
+		page, next, err = o.store.scanner.impl.Scan(ctx, o.name, string(at.Cursor), limit)
 		for _, e := range page {
 			keys = append(keys, admin.NewState{Key: []byte(e.Key)})
 		}

@@ -9,35 +9,23 @@ import (
 )
 
 // A txQueue implements store.Queue.
-type txQueue struct {
-	store TxStore
-
-	// translates reports a wrapper whose inherited methods would bypass its translation of rows.
-	translates bool
-}
-
-// newQueue returns the queue of a store, given the result of leasesOf.
-func newQueue(s TxStore, leases store.Leases) txQueue {
-	_, offersLeases := s.(LeaseStore)
-	return txQueue{store: s, translates: offersLeases && leases == nil}
-}
+type txQueue struct{ *capabilities }
 
 func (q txQueue) Claim(ctx context.Context, kind string, limit int) ([]store.Message, error) {
-	rows, err := q.store.Claim(ctx, kind, limit)
+	rows, err := q.tx.impl.Claim(ctx, kind, limit)
 	return internalMessages(rows), err
 }
 
 func (q txQueue) Backlog(ctx context.Context, kind string) (store.Backlog, error) {
-	b, err := q.store.Backlog(ctx, kind)
+	b, err := q.tx.impl.Backlog(ctx, kind)
 	return store.Backlog{Messages: b.Messages, LateAlarms: b.LateAlarms, OldestMessage: b.OldestMessage, OldestAlarm: b.OldestAlarm}, err
 }
 
 func (q txQueue) Pending(ctx context.Context, kind string, limit int) ([]store.Message, error) {
-	a, err := q.admin()
-	if err != nil {
-		return nil, err
+	if q.admin.err != nil {
+		return nil, q.admin.err
 	}
-	rows, err := a.Pending(ctx, kind, limit)
+	rows, err := q.admin.impl.Pending(ctx, kind, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrStore, err)
 	}
@@ -53,27 +41,18 @@ func (q txQueue) Drop(ctx context.Context, id string) (bool, error) {
 }
 
 func (q txQueue) repair(ctx context.Context, id string, change func(QueueAdmin, context.Context, string) (bool, error)) (bool, error) {
-	a, err := q.admin()
-	if err != nil {
-		return false, err
+	if q.admin.err != nil {
+		return false, q.admin.err
 	}
-	found, err := change(a, ctx, id)
+	found, err := change(q.admin.impl, ctx, id)
 	if err != nil {
 		return found, fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
 	}
 	return found, nil
 }
 
-func (q txQueue) admin() (QueueAdmin, error) {
-	a, ok := q.store.(QueueAdmin)
-	if !ok {
-		return nil, fmt.Errorf("%w: Store of type %T is not a QueueAdmin", ErrConfig, q.store)
-	}
-	return a, nil
-}
-
 func (q txQueue) Has(ctx context.Context, kind, id string) (bool, error) {
-	e, err := q.editor()
+	e, err := q.anyEditor()
 	if err != nil {
 		return false, err
 	}
@@ -93,7 +72,7 @@ func (q txQueue) DropMessages(ctx context.Context, kind, key string) (int, error
 }
 
 func (q txQueue) edit(change func(QueueEditor) (int, error)) (int, error) {
-	e, err := q.editor()
+	e, err := q.anyEditor()
 	if err != nil {
 		return 0, err
 	}
@@ -104,12 +83,11 @@ func (q txQueue) edit(change func(QueueEditor) (int, error)) (int, error) {
 	return n, nil
 }
 
-func (q txQueue) editor() (QueueEditor, error) {
-	if e, ok := q.store.(QueueEditor); ok && !q.translates {
-		return e, nil
+func (q txQueue) anyEditor() (QueueEditor, error) {
+	if q.editor.err == nil {
+		return q.editor.impl, nil
 	}
-	a, err := q.admin()
-	return listingEditor{a}, err
+	return listingEditor{q.admin.impl}, q.admin.err
 }
 
 // A listingEditor implements [QueueEditor] on the oldest rows that a [QueueAdmin] lists.

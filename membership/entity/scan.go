@@ -57,7 +57,7 @@ func (k *Kind[S]) scan(ctx context.Context, node *membership.Cluster, visit prot
 	case node == nil && k.Store == nil:
 		return fmt.Errorf("%w: got neither a node nor a Store", ErrConfig)
 	case node == nil: // a program can scan a store without joining the cluster
-		return scanStore(ctx, k.Store, k.Name, visit)
+		return admin.ScanStore(ctx, storePages{examine(k.Store), k.Name}, visit)
 	}
 	router := route.NewRouter(node, k.Name)
 	if k.Store == nil || nodeOf(node).gateway.InTestKit(k.Name) {
@@ -66,5 +66,5 @@ func (k *Kind[S]) scan(ctx context.Context, node *membership.Cluster, visit prot
 	if err := admin.AwaitRollout(ctx, router); err != nil {
 		return err
 	}
-	return scanStore(ctx, k.Store, k.Name, visit)
+	return admin.ScanStore(ctx, storePages{examine(k.Store), k.Name}, visit)
 }

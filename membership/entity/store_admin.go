@@ -170,8 +170,8 @@ func (a StoreAdmin) open(ctx context.Context, kind string) (admin.Direct, error)
 	if a.Store == nil {
 		return admin.Direct{}, errNilStore
 	}
-	o := options{name: kind, store: a.Store, storeTimeout: store.DefaultTimeout}
-	o.txStore, _ = a.Store.(TxStore)
+	o := options{name: kind, store: examine(a.Store), storeTimeout: store.DefaultTimeout}
+	o.hasHandlers = o.store.tx.err == nil
 	m, err := newStoreMode(ctx, o, new(node), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return admin.Direct{}, err
@@ -217,12 +217,13 @@ func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
 	if a.Store == nil {
 		return nil, errNilStore
 	}
-	if l, ok := a.Store.(LeaseStore); ok {
+	s := examine(a.Store)
+	if l := s.leases.impl; l != nil {
 		if kinds, err = l.Kinds(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %v", ErrStore, err)
 		}
 	}
-	err = scanStore(ctx, a.Store, store.OwnKind, func(key string, state []byte) bool {
+	err = admin.ScanStore(ctx, storePages{s, store.OwnKind}, func(key string, state []byte) bool {
 		if kind, ok := store.KindOfPause(key); ok {
 			kinds = append(kinds, kind)
 		}
@@ -240,7 +241,8 @@ func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
 
 // checkKind keeps the pause of a mistyped name from succeeding while the real kind runs on.
 func (a StoreAdmin) checkKind(ctx context.Context, kind string) error {
-	if q, ok := a.Store.(QueueAdmin); ok { // only a LeaseStore lists its kinds
+	s := examine(a.Store)
+	if q := s.admin.impl; q != nil { // only a LeaseStore lists its kinds
 		if rows, _ := q.Pending(ctx, kind, 1); len(rows) > 0 { // the next step reports a store that fails
 			return nil
 		}
@@ -249,7 +251,7 @@ func (a StoreAdmin) checkKind(ctx context.Context, kind string) error {
 	if err != nil || slices.Contains(kinds, kind) {
 		return err
 	}
-	switch err := scanStore(ctx, a.Store, kind, func(string, []byte) bool { return false }); err {
+	switch err := admin.ScanStore(ctx, storePages{s, kind}, func(string, []byte) bool { return false }); err {
 	case protocol.ErrScanStopped:
 		return nil
 	case nil:

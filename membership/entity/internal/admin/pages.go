@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -14,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -31,6 +31,17 @@ type Pages interface {
 	Records(ctx context.Context, cursor string, visit func(kind, key string, r store.Record)) (next string, err error)
 	Queue(ctx context.Context, cursor string) (rows []store.Message, next string, err error)
 	WriteQueue(ctx context.Context, rows []store.Message) error
+}
+
+// ScanStore visits every state of a kind in its store.
+func ScanStore(ctx context.Context, pages Pages, visit protocol.Visitor) error {
+	for cursor := ""; ; {
+		next, err := pages.Scan(ctx, cursor, visit)
+		if err != nil || next == "" {
+			return err
+		}
+		cursor = next
+	}
 }
 
 // ScanKind visits the states of a kind in either mode, for a caller that has no store. Like a call, it

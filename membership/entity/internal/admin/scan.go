@@ -186,7 +186,7 @@ func (g *Gateway) scan(ctx context.Context, q Request, visit protocol.Visitor) e
 			if err := AwaitRollout(ctx, router); err != nil {
 				return err
 			}
-			return stored.Store.Scan(ctx, visit)
+			return ScanStore(ctx, stored.Pages, visit)
 		}
 	}
 	switch {

@@ -71,8 +71,8 @@ func (m *Meta) InlineRequests(rows []store.Request) error {
 	for _, r := range m.requests {
 		size += max(len(r.Result)-1, 0)
 	}
-	if len(m.requests) > maxRequests || size > maxRequestResults {
-		return fmt.Errorf("its request IDs exceed the limit of %d, or their replies that of %d KiB", maxRequests, maxRequestResults>>10)
+	if len(m.requests) > MaxRequests || size > maxRequestResults {
+		return fmt.Errorf("its request IDs exceed the limit of %d, or their replies that of %d KiB", MaxRequests, maxRequestResults>>10)
 	}
 	return nil
 }

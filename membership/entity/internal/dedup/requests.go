@@ -11,7 +11,7 @@ import (
 
 // Every commit of a key writes the requests in its record. These limits apply if it cannot move them to a table.
 const (
-	maxRequests       = 2000
+	MaxRequests       = 2000
 	maxRequestResults = 256 << 10
 )
 
@@ -63,8 +63,8 @@ func (m *Meta) FindRequest(name [16]byte, now time.Time) (_ store.Request, found
 
 // CheckRoom returns an error unless the record can keep n more requests.
 func (m *Meta) CheckRoom(n int) error {
-	if len(m.requests)+n > maxRequests {
-		return fmt.Errorf("%w: the limit is %d within Kind.KeepRequests; see docs/how-to/deduplicate-requests.md", protocol.ErrTooManyRequests, maxRequests)
+	if len(m.requests)+n > MaxRequests {
+		return fmt.Errorf("%w: the limit is %d within Kind.KeepRequests; see docs/how-to/deduplicate-requests.md", protocol.ErrTooManyRequests, MaxRequests)
 	}
 	return nil
 }

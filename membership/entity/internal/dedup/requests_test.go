@@ -19,7 +19,7 @@ func TestRequestsAreNeverForgottenEarly(t *testing.T) {
 	}
 	isLarge := func(n int) bool { return n%100 == 50 }
 	var m Meta
-	for n := range maxRequests {
+	for n := range MaxRequests {
 		result := make(protocol.Result, 10)
 		if isLarge(n) {
 			result = make(protocol.Result, maxRequestResults/4)
@@ -30,10 +30,10 @@ func TestRequestsAreNeverForgottenEarly(t *testing.T) {
 	m.Trim(expires.Add(-time.Microsecond))
 	data, _ := m.Encode()
 	m, err := ParseMeta(data)
-	if err != nil || len(data) > maxRequestResults+50*maxRequests {
+	if err != nil || len(data) > maxRequestResults+50*MaxRequests {
 		t.Fatalf("got %d bytes and error %v", len(data), err)
 	}
-	for n := range maxRequests {
+	for n := range MaxRequests {
 		r, found := m.FindRequest(id(n).Name, now)
 		if !found || r.ID != *id(n) || !isLarge(n) && len(r.Result) != 10 {
 			t.Fatalf("request %d: found %t, with a result of %d bytes", n, found, len(r.Result))

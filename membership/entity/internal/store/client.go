@@ -122,11 +122,6 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	return 0, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
 }
 
-// Scan visits every state of the kind.
-func (c *Client) Scan(ctx context.Context, visit protocol.Visitor) error {
-	return c.backend.Scan(ctx, visit)
-}
-
 // Polled records that the node has read the store's queue between began and ended, and that the store's
 // time was now. That saves the host its own probes and measurements.
 func (c *Client) Polled(now, began, ended time.Time) {

@@ -10,8 +10,6 @@ package store
 import (
 	"context"
 	"time"
-
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
 // A Backend reads and writes the records of one kind.
@@ -19,9 +17,6 @@ type Backend interface {
 	Fetch(ctx context.Context, key string) (Record, error)
 	FetchVersion(ctx context.Context, key string) (uint64, error)
 	Commit(ctx context.Context, c Commit) (version uint64, err error)
-
-	// Scan visits every state, with errors for the caller.
-	Scan(ctx context.Context, visit protocol.Visitor) error
 }
 
 // A Queue holds the messages and alarms of all kinds; see entity.TxStore, entity.QueueAdmin and

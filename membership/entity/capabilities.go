@@ -1,0 +1,157 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// This file alone decides what a [Store] can do.
+
+// capabilities is the result of examining a store. It is immutable after checkLeases.
+type capabilities struct {
+	Store // nil in memory mode
+
+	// table is the native queue of one of this module's stores. It is nil for a wrapper and for any other store.
+	table store.Table
+
+	// requests is the table of request IDs of such a store, even if a wrapper embeds it. It may be nil.
+	requests store.RequestTable
+
+	tx        capability[TxStore]
+	leases    capability[LeaseStore]
+	versions  capability[VersionFetcher]
+	scanner   capability[Scanner]
+	purger    capability[Purger]
+	admin     capability[QueueAdmin]
+	editor    capability[QueueEditor]
+	delayed   capability[DelayedLister]
+	documents capability[DocumentStore]
+	enqueuer  capability[Enqueuer]
+	bulk      capability[BulkStore]
+
+	reconnector       interface{ Reconnects() uint64 } // may be nil
+	joinsTransactions bool                             // an application's transaction can enqueue messages
+
+	// These fields make up the warning.
+	nature string   // why the store needs the compatibility adapter, if it does
+	lacks  []string // the features that it lacks
+}
+
+// A capability is an optional interface of a store, or the reason that it cannot be used.
+type capability[I any] struct {
+	impl      I      // nil if err is not
+	err       error  // wraps ErrConfig
+	features  string // that depend on the interface
+	inherited bool   // its methods may be those of an embedded store
+}
+
+// examine returns the capabilities that the type of s shows. It does no I/O, and s may be nil. A user of the
+// queue must then call checkLeases.
+func examine(s Store) *capabilities {
+	c := &capabilities{Store: s, table: store.TableOf(s), requests: store.RequestTableOf(s), nature: "is a wrapper or from another module"}
+	if c.table == nil {
+		c.lacks = []string{
+			fmt.Sprintf("more than %d request IDs for a key", dedup.MaxRequests),
+			"reads of only a host's own rows", "stored errors of rows that are not parked", "jobs that leave no record",
+		}
+	}
+	c.tx.find(c, "a TxStore", "Handlers")
+	c.leases.find(c, "a LeaseStore", "fair turns, statuses, RetryAfter, MaxAttempts and the isolation of crashes")
+	c.versions.find(c, "a VersionFetcher", "views that read only a version")
+	c.scanner.find(c, "a Scanner", "Scan and Rewrite")
+	c.purger.find(c, "a Purger", "Purge")
+	c.admin.find(c, "a QueueAdmin", "Pending, Retry and Drop")
+	c.editor.find(c, "a QueueEditor", fmt.Sprintf("repairs beyond the %d oldest rows", MaxAdminRows))
+	c.delayed.find(c, "a DelayedLister", "Delayed")
+	c.documents.find(c, "a DocumentStore", "Document")
+	c.enqueuer.find(c, "an Enqueuer", "Enqueue and SendAt")
+	c.bulk.find(c, "a BulkStore", "copies and exports of all rows")
+	c.reconnector, _ = s.(interface{ Reconnects() uint64 })
+	_, c.joinsTransactions = s.(interface{ In(Execer) Enqueuer })
+
+	c.versions.refuseInherited(c) // a view must pass through the wrapper's Fetch
+	return c
+}
+
+// checkLeases tests the lease methods of a TxStore that is not one of this module's. Own is the backend of
+// store.OwnKind. The error wraps ErrStore if the store was unavailable, which decides nothing.
+//
+// Consider a wrapper that was written for TxStore alone, and adds a prefix to each kind. It inherits the other
+// methods from the store that it embeds, and those know nothing of the prefix. The test finds this out, because
+// the inherited Reschedule returns a row that differs from the committed one. The host then uses Claim, and refuses
+// the other methods that would read or change the wrong rows.
+func (c *capabilities) checkLeases(ctx context.Context, own store.Backend) error {
+	if c.leases.err != nil {
+		c.nature = "is no LeaseStore"
+		return nil
+	}
+	if c.table != nil {
+		return nil
+	}
+	marks, err := store.ProbeLeases(ctx, own, leases{c.leases.impl})
+	switch {
+	case err == nil && !marks:
+		c.lacks = append(c.lacks, "QueueChange.Mark, so a crash counts as an attempt of every row that the host held")
+	case err == nil, !c.leases.inherited: // a store with its own lease methods may just reject the test
+	case errors.Is(err, ErrStore):
+		return fmt.Errorf("check the leases of the Store: %w", err)
+	default:
+		c.nature = fmt.Sprintf("is a wrapper whose leases failed their check (%v)", err)
+		c.leases.refuseInherited(c)
+		c.purger.refuseInherited(c)
+		c.bulk.refuseInherited(c)
+		c.editor.refuse(c, "translates rows")
+	}
+	return nil
+}
+
+// warning tells the operator why the store needs the compatibility adapter, and every feature that it lacks.
+func (c *capabilities) warning() string {
+	return fmt.Sprintf("the Store, a %T, %s, and lacks: %s", c.Store, c.nature, strings.Join(c.lacks, "; "))
+}
+
+// find looks for the interface with the given name in the store of c.
+func (p *capability[I]) find(c *capabilities, name, features string) {
+	impl, ok := c.Store.(I)
+	*p = capability[I]{impl: impl, features: features, inherited: ok && embeds[I](c.Store)}
+	if !ok {
+		p.refuse(c, "is not "+name)
+	}
+}
+
+// refuse makes the interface unusable, and adds its features to the warning. The first cause stands.
+func (p *capability[I]) refuse(c *capabilities, cause string) {
+	if p.err == nil {
+		c.lacks = append(c.lacks, p.features)
+		*p = capability[I]{err: fmt.Errorf("%w: Store of type %T %s", ErrConfig, c.Store, cause)}
+	}
+}
+
+// refuseInherited refuses the interface unless the wrapper implements it by itself.
+func (p *capability[I]) refuseInherited(c *capabilities) {
+	if p.inherited {
+		p.refuse(c, fmt.Sprintf("translates rows, which the %s that it inherits would bypass", reflect.TypeFor[I]().Name()))
+	}
+}
+
+// embeds reports whether s may have inherited the methods of the interface I.
+func embeds[I any](s any) bool {
+	t := reflect.TypeOf(s)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	want := reflect.TypeFor[I]()
+	return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		return f.Anonymous && (f.Type.Implements(want) || reflect.PointerTo(f.Type).Implements(want))
+	})
+}
