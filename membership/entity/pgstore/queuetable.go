@@ -101,7 +101,7 @@ func newTableStatements(fill func(string) string) tableStatements {
 		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
 				` + micros("min(created)") + `, ` + micros("min(due)") + `, sum(n), ` + micros("now()") + `
 			FROM (` + oldest + ` UNION ALL (SELECT *, 0 FROM {queue} WHERE ` + ofKind + ` ORDER BY due LIMIT 1)) AS q
-			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '200 years'`),
+			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '` + strconv.Itoa(int(store.ParkedBeyond/time.Hour)) + ` hours'`),
 	}
 }
 

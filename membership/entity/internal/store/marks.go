@@ -30,19 +30,35 @@ const (
 	// takes the row, a copy keeps it, and an operator's retry makes it due like any other.
 	ParkDelay = 250 * year
 
-	// parkedBeyond allows for the time that has passed since a row was parked.
-	parkedBeyond = ParkDelay - 50*year
+	// ParkedBeyond is the distance of a Due beyond which a row counts as parked. It allows for the time that has
+	// passed since the parking.
+	ParkedBeyond = ParkDelay - 50*year
 )
 
 // Parked reports whether a row with the given values waits for an operator. An alarm that is merely set
 // for a distant time has no attempts.
 func Parked(due time.Time, attempts int) bool {
-	return attempts > 0 && time.Until(due) > parkedBeyond
+	return attempts > 0 && time.Until(due) > ParkedBeyond
 }
 
 // ParkedQuery returns the query for the first parked rows of a kind. It also matches distant alarms.
 func ParkedQuery(kind string) QueueQuery {
-	return QueueQuery{Kinds: []string{kind}, From: time.Now().Add(parkedBeyond), Within: ParkDelay + year, Limit: MaxCount}
+	return QueueQuery{Kinds: []string{kind}, From: time.Now().Add(ParkedBeyond), Within: ParkDelay + year, Limit: MaxCount}
+}
+
+// Encode returns c with the Delay and the Mark that show its status to a reader that has only the row's Due.
+func Encode(c Change) Change {
+	shown := c.Status
+	switch {
+	case c.Pos != NoPosition, c.Punctual:
+		// A mark adds up to a second. That is too much for a short postponement, and for a row that returns
+		// unstarted and is ready at once. Only a count of crashes is worth the wait.
+		shown = StatusWaiting
+	case c.Status == StatusParked:
+		c.Delay = ParkDelay
+	}
+	c.Mark = MarkFor(shown, c.Crashes)
+	return c
 }
 
 // Decode returns r with the status and the crashes that count. Those are the stored ones, unless a writer

@@ -43,6 +43,29 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestEncode(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		change Change
+		mark   int
+		delay  time.Duration
+	}{
+		{"a lease", Change{Pos: NoPosition, Status: StatusRunning, Crashes: 2}, 731_402, 0},
+		{"a backoff", Change{Pos: NoPosition, Status: StatusFailed}, 0, 0},
+		{"a blocked suspect", Change{Pos: NoPosition, Status: StatusBlocked, Crashes: 1}, 731_411, 0},
+		{"a long postponement", Change{Pos: NoPosition, Status: StatusPostponed}, 731_430, 0},
+		{"a punctual postponement", Change{Pos: NoPosition, Status: StatusPostponed, Punctual: true}, 0, 0},
+		{"a postponed row returns unstarted", Change{Pos: 7, Status: StatusPostponed}, 0, 0},
+		{"a suspect returns unstarted", Change{Pos: 7, Status: StatusCrashed, Crashes: 3}, 731_413, 0},
+		{"parked", Change{Pos: NoPosition, Status: StatusParked}, 0, ParkDelay},
+		{"parked for its crashes", Change{Pos: NoPosition, Status: StatusParked, Crashes: MaxCrashes}, 731_420, ParkDelay},
+	} {
+		if got := Encode(tt.change); got.Mark != tt.mark || got.Delay != tt.delay {
+			t.Errorf("%s: got the mark %d and the delay %v, want %d and %v", tt.name, got.Mark, got.Delay, tt.mark, tt.delay)
+		}
+	}
+}
+
 func TestIsFirstDue(t *testing.T) {
 	created := time.Now()
 	for delay, want := range map[time.Duration]bool{0: true, SendDelay: true, time.Microsecond: false, 10 * time.Second: false} {

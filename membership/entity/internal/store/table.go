@@ -120,6 +120,9 @@ type Change struct {
 	// Due, unless it is zero, is the exact new Due. Delay and Mark are then ignored.
 	Due time.Time
 
+	// Punctual forbids lengthening the Delay of a postponed row. [Encode] may otherwise add up to a second.
+	Punctual bool
+
 	// These are the row's new values.
 	Pos     int64
 	Status  Status

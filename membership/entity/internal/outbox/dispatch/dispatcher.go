@@ -182,10 +182,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 		x.removeLocked(d)
 		x.mu.Unlock()
 	}
-	if d.alarm != nil && !x.holdBackAlarm(d) {
-		x.Schedule.Postpone(d.alarm, err)
-	}
-	if d.Pool == &x.alarms {
+	if d.alarm != nil {
+		x.returnAlarm(d)
 		x.Schedule.Wake()
 	}
 }

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"errors"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -18,40 +17,17 @@ func (x *Dispatcher) exhausted(d *Delivery, failures int) bool {
 	return d.Kind == x.Kind && x.MaxAttempts > 0 && failures >= x.MaxAttempts
 }
 
-// holdBackAlarm returns the alarm of d to the schedule if it is paused or must be parked, and reports
-// whether it has done so.
-func (x *Dispatcher) holdBackAlarm(d *Delivery) bool {
+// returnAlarm ends the delivery of an alarm. Unless its entity has replaced it, it is parked or runs again.
+func (x *Dispatcher) returnAlarm(d *Delivery) {
 	failures := d.Backoff.Failures
 	if policy.Classify(d.Err) == policy.Failed {
 		failures++
 	}
-	switch {
-	case d.Err == nil:
-		return false
-	case x.exhausted(d, failures):
-		if x.Schedule.delay(d.alarm, store.ParkDelay, failures) {
-			x.LogParked(&store.Message{Key: d.Key, Attempts: failures}, "")
-		}
-	case errors.Is(d.Err, protocol.ErrPaused):
-		x.Schedule.delay(d.alarm, policy.RefundDelay, failures)
-	default:
-		return false
+	if d.Err == nil || !x.exhausted(d, failures) {
+		x.Schedule.Postpone(d.alarm, d.Err)
+		return
 	}
-	return true
-}
-
-// delay ends the delivery of an alarm, and makes it due after d. It reports false if the entity has replaced
-// the alarm, or an operator has dropped it.
-func (s *Schedule) delay(a *Alarm, d time.Duration, failures int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byKey[a.Key] != a || a.dropped {
-		return false
+	if x.Schedule.Park(d.alarm, failures) {
+		x.LogParked(&store.Message{Key: d.Key, Attempts: failures}, "")
 	}
-	a.Due = store.AlarmTimeOf(time.Now().Add(d))
-	a.backoff.Failures = failures
-	s.pushLocked(a)
-	return true
 }
-
-func (a *Alarm) parked() bool { return store.Parked(a.Due.Time(), a.backoff.Failures) }

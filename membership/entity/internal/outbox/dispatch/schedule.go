@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"container/heap"
+	"errors"
 	"iter"
 	"slices"
 	"sync"
@@ -31,16 +32,22 @@ type Alarm struct {
 	Key     string
 	At      store.AlarmTime
 	Due     store.AlarmTime // at, or later after a failure or a run
-	index   int             // in the heap, or -1 while it is being delivered
+	index   int             // in the heap, or -1 while it is being delivered, parked or dropped
 	backoff policy.Backoff
 
 	// postponed marks an alarm whose handler has asked for Due.
 	postponed bool
 
+	// parked marks an alarm that waits for an operator. It stays in byKey and fired, but not in the heap.
+	parked bool
+
 	// dropped marks an alarm that an operator has dropped. It stays in byKey, but not in the heap, so
 	// that setting the same time does not schedule it again.
 	dropped bool
 }
+
+// inFlight reports whether an alarm that is not dropped is being delivered.
+func (a *Alarm) inFlight() bool { return a.index < 0 && !a.parked }
 
 // NewSchedule returns an empty schedule.
 func NewSchedule() *Schedule {
@@ -107,6 +114,11 @@ func (s *Schedule) Has(key string) bool {
 }
 
 // Backoff returns the retry state of a key's alarm, for the key's next host.
+//
+// The key can move while its alarm is being delivered. Suppose that the alarm has failed three times, and its fourth
+// attempt is in flight. The key has stopped, so that attempt ends without replacing the alarm, and its Due is
+// still in the past. The next host would run it at once, and so would each further host of a rollout. It therefore
+// gets the delay that would have followed the attempt. The attempt is not counted, because the handler may not have run.
 func (s *Schedule) Backoff(key string) protocol.AlarmBackoff {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,13 +127,12 @@ func (s *Schedule) Backoff(key string) protocol.AlarmBackoff {
 		return protocol.AlarmBackoff{}
 	case a.dropped:
 		return protocol.AlarmBackoff{Dropped: true}
-	case a.parked():
+	case a.parked:
 		return protocol.AlarmBackoff{Failures: a.backoff.Failures, Wait: protocol.ParkedWait}
-	case a.index < 0 && a.backoff.Failures > 0:
-		// Its key has stopped, so the delivery ends without replacing the alarm, perhaps without a run.
+	case a.inFlight() && a.backoff.Failures > 0:
 		next := a.backoff
 		return protocol.AlarmBackoff{Failures: next.Failures, Wait: next.Next(nil, policy.FirstAlarmDelay)}
-	case a.index < 0 || !s.fired[a]:
+	case a.inFlight() || !s.fired[a]:
 		return protocol.AlarmBackoff{}
 	default:
 		return protocol.AlarmBackoff{Failures: a.backoff.Failures, Wait: max(time.Until(a.Due.Time()), 0)}
@@ -137,24 +148,23 @@ func (s *Schedule) Restore(key string, at store.AlarmTime, b protocol.AlarmBacko
 		return
 	}
 	a := &Alarm{Key: key, At: at, Due: at, index: -1, backoff: policy.BackoffAfter(b.Failures, policy.FirstAlarmDelay), dropped: b.Dropped}
+	s.byKey[key] = a
 	if a.dropped {
-		s.byKey[key] = a
 		return
 	}
 	if b.Failures > 0 || b.Wait > 0 {
 		a.Due = max(at, store.AlarmTimeOf(time.Now().Add(b.Wait)))
-		if b.Wait == protocol.ParkedWait {
-			a.Due = store.AlarmTimeOf(time.Now().Add(store.ParkDelay))
-		} else {
-			a.postponed = b.Wait > store.LongPostponement // no backoff in memory is that long
-		}
 		s.fired[a] = true
 	}
-	s.pushLocked(a)
+	a.parked = b.Wait == protocol.ParkedWait
+	if !a.parked {
+		a.postponed = b.Wait > store.LongPostponement // no backoff in memory is that long
+		s.pushLocked(a)
+	}
 }
 
 // Take returns the earliest alarm if it is due, and otherwise the time at which one is, if any. The
-// caller must pass the alarm to Postpone or Forget.
+// caller must pass the alarm to Postpone, Park or Forget.
 func (s *Schedule) Take(now time.Time) (_ *Alarm, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,11 +191,26 @@ func (s *Schedule) backoffOf(a *Alarm) policy.Backoff {
 func (s *Schedule) Postpone(a *Alarm, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byKey[a.Key] == a && !a.dropped {
-		a.Due = store.AlarmTimeOf(time.Now().Add(a.backoff.Next(err, policy.FirstAlarmDelay)))
-		a.postponed = policy.Classify(err) == policy.Postponed
-		s.pushLocked(a)
+	if s.byKey[a.Key] != a || a.dropped {
+		return
 	}
+	delay := policy.RefundDelay
+	if !errors.Is(err, protocol.ErrPaused) { // a pause leaves the backoff as it is
+		delay = a.backoff.Next(err, policy.FirstAlarmDelay)
+		a.postponed = policy.Classify(err) == policy.Postponed
+	}
+	a.Due = store.AlarmTimeOf(time.Now().Add(delay))
+	s.pushLocked(a)
+}
+
+// Park ends the delivery of an alarm that now has the given failures, and keeps it until an operator's retry. It
+// reports false if the entity has replaced the alarm, or an operator has dropped it.
+func (s *Schedule) Park(a *Alarm, failures int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.parked = s.byKey[a.Key] == a && !a.dropped
+	a.backoff.Failures = failures
+	return a.parked
 }
 
 // Forget ends the delivery of an alarm that the store repeats if necessary.
@@ -203,7 +228,7 @@ func (s *Schedule) Late(now time.Time) (rows []store.Row) {
 	defer s.mu.Unlock()
 	for a := range s.lateLocked(now) {
 		m := store.Message{Key: a.Key, Created: a.At.Time(), Due: a.Due.Time(), Attempts: a.backoff.Failures}
-		rows = append(rows, store.Row{Message: m, Status: statusOf(a.parked(), a.postponed, m.Attempts)})
+		rows = append(rows, store.Row{Message: m, Status: statusOf(a.parked, a.postponed, m.Attempts)})
 	}
 	return rows
 }
@@ -235,11 +260,12 @@ func (s *Schedule) RetryFailed() (n int) {
 
 func (s *Schedule) retryLocked(a *Alarm) {
 	a.backoff.Restart()
-	if a.parked() {
+	if a.parked {
 		a.backoff.Failures = 0
 	}
-	if a.index >= 0 { // otherwise it is being delivered
+	if !a.inFlight() {
 		s.removeLocked(a)
+		a.parked = false
 		a.Due = a.At
 		s.pushLocked(a)
 	}

@@ -25,9 +25,11 @@ type Attempt struct {
 // A Verdict is the next state of a row.
 type Verdict struct {
 	Status            store.Status
-	Delay             time.Duration
+	Delay             time.Duration // 0 for a parked row
 	Failures, Crashes int
-	Mark              int
+
+	// Punctual is that of store.Change.
+	Punctual bool
 }
 
 // Judge returns the state of a row after an attempt. A suspect stays one until its handler is seen to end.
@@ -48,25 +50,24 @@ func Judge(a Attempt) Verdict {
 	// A message that has the ID of another request would otherwise run once that ID has expired.
 	reusesID := errors.Is(a.Err, protocol.ErrRequestID) && Classify(a.Err) == Blocked
 	if reusesID || errors.Is(a.Err, protocol.ErrExhausted) || a.MaxAttempts > 0 && v.Failures >= a.MaxAttempts {
-		return Verdict{Status: store.StatusParked, Delay: store.ParkDelay, Failures: v.Failures}
+		return Verdict{Status: store.StatusParked, Failures: v.Failures}
 	}
 	if !a.Exact {
 		v.Delay = Jitter(v.Delay)
 	}
-	v.Mark = store.MarkFor(v.Status, v.Crashes)
 	return v
 }
 
 func postpone(a Attempt) Verdict {
 	asked, _ := protocol.RetryDelay(a.Err)
-	v := Verdict{Status: store.StatusPostponed, Delay: max(asked, FirstMessageDelay), Failures: a.Failures}
+	v := Verdict{Status: store.StatusPostponed, Delay: max(asked, FirstMessageDelay), Failures: a.Failures, Punctual: true}
 	if a.Exact {
 		return v
 	}
 	v.Delay = PostponedDelay(asked)
-	if asked >= store.LongPostponement { // the mark must stay within the jitter
+	if asked >= store.LongPostponement { // the second that the queue may add fits into the jitter
 		v.Delay = max(asked, v.Delay-time.Second)
-		v.Mark = store.MarkFor(v.Status, 0)
+		v.Punctual = false
 	}
 	return v
 }

@@ -21,17 +21,25 @@ func TestJudge(t *testing.T) {
 		want    verdict
 	}{
 		{"a failure clears a suspect", attempt{Err: failed, Failures: 2, Crashes: 2}, verdict{Status: store.StatusFailed, Delay: 4 * time.Second, Failures: 3}},
-		{"the last failure", attempt{Err: failed, MaxAttempts: 1}, verdict{Status: store.StatusParked, Delay: store.ParkDelay, Failures: 1}},
-		{"a lowered limit", attempt{Err: protocol.ErrExhausted, Failures: 5}, verdict{Status: store.StatusParked, Delay: store.ParkDelay, Failures: 5}},
-		{"a postponement", attempt{Err: protocol.RetryAfter(time.Hour), MaxAttempts: 1}, verdict{Status: store.StatusPostponed, Delay: time.Hour}},
+		{"the last failure", attempt{Err: failed, MaxAttempts: 1}, verdict{Status: store.StatusParked, Failures: 1}},
+		{"a lowered limit", attempt{Err: protocol.ErrExhausted, Failures: 5}, verdict{Status: store.StatusParked, Failures: 5}},
+		{"a postponement", attempt{Err: protocol.RetryAfter(time.Hour), MaxAttempts: 1}, verdict{Status: store.StatusPostponed, Delay: time.Hour, Punctual: true}},
 		{"an early alarm", attempt{Early: time.Minute}, verdict{Delay: time.Minute}},
 		{"a lasting fault", attempt{Err: protocol.ErrStore, Blocked: time.Hour}, verdict{Status: store.StatusBlocked, Delay: 20 * time.Second}},
-		{"a fault clears no suspect", attempt{Err: protocol.ErrStore, Crashes: 1}, verdict{Status: store.StatusBlocked, Delay: time.Second, Crashes: 1, Mark: 731_411}},
+		{"a fault clears no suspect", attempt{Err: protocol.ErrStore, Crashes: 1}, verdict{Status: store.StatusBlocked, Delay: time.Second, Crashes: 1}},
 		{"another writer", attempt{Err: protocol.ErrConflict, Blocked: -1}, verdict{Status: store.StatusBlocked, Delay: policy.RefundDelay}},
 	} {
 		tt.attempt.Exact = true
 		if got := policy.Judge(tt.attempt); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestOnlyAShortPostponementIsPunctual(t *testing.T) {
+	for asked, want := range map[time.Duration]bool{0: true, store.LongPostponement - 1: true, store.LongPostponement: false} {
+		if v := policy.Judge(policy.Attempt{Err: protocol.RetryAfter(asked)}); v.Punctual != want || v.Delay < asked {
+			t.Errorf("RetryAfter(%v): got %+v, want at least that delay, and Punctual %t", asked, v, want)
 		}
 	}
 }

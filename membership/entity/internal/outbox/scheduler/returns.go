@@ -22,10 +22,8 @@ const (
 // An ending is a record that has been removed without consuming its row, with the row's next state.
 type ending struct {
 	*record
-	again   time.Time // when the row is due; zero restores the state before the lease
-	status  store.Status
-	crashes int
-	mark    int
+	again   time.Time // when the row is due, unless it is parked; zero restores the state before the lease
+	verdict policy.Verdict
 	cause   string // the new last error, if any
 
 	keepsTurn bool // the row is offered again before any other
@@ -47,7 +45,7 @@ func (s *Scheduler) endingLocked(r *record, early time.Duration, err error) *end
 		MaxAttempts: c.MaxAttempts, Exact: c.NoJitter, Blocked: blocked,
 	})
 	r.failures = verdict.Failures
-	e := &ending{record: r, again: time.Now().Add(verdict.Delay), status: verdict.Status, crashes: verdict.Crashes, mark: verdict.Mark}
+	e := &ending{record: r, again: time.Now().Add(verdict.Delay), verdict: verdict}
 	switch {
 	case errors.Is(err, protocol.ErrExhausted): // an earlier attempt has the cause
 		e.cause = c.Reporter.LastError(&r.Message)
@@ -80,14 +78,13 @@ func (e *ending) change(now time.Time) store.Change {
 	c := store.Change{QueueChange: store.QueueChange{ID: e.ID, OldDue: e.lease.due, OldAttempts: e.lease.attempts, Attempts: e.failures}}
 	if e.again.IsZero() {
 		c.Pos, c.Status, c.Crashes = store.Position(e.Key, e.IsAlarm()), e.origin.Status, e.origin.Crashes
-		c.Mark = store.MarkFor(store.StatusWaiting, c.Crashes)
 		if e.origin.ID != "" && c.Crashes == 0 { // the row keeps its age and its place
 			c.Due = e.origin.Due
 		}
 		return c
 	}
-	c.Delay, c.Mark = policy.DelayUntil(e.again, now), e.mark
-	c.Pos, c.Status, c.Crashes = store.NoPosition, e.status, e.crashes
+	c.Delay, c.Punctual = policy.DelayUntil(e.again, now), e.verdict.Punctual
+	c.Pos, c.Status, c.Crashes = store.NoPosition, e.verdict.Status, e.verdict.Crashes
 	c.SetError, c.Error = e.cause != "", e.cause
 	return c
 }
@@ -148,7 +145,7 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 		case !applied[id] && e.leased() && !e.skipped && s.config.Queue.HasLeases():
 			e.skipped = true // the row may only have been locked
 			continue
-		case !applied[id]:
+		case !applied[id], e.verdict.Status == store.StatusParked:
 		case !e.again.IsZero():
 			s.expectLocked(e.again)
 		case s.owns(p, e.Key):

@@ -102,7 +102,7 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	c := s.postponeChange(header)
 	switch {
 	case expired && header.Crashes+1 >= store.MaxCrashes:
-		c.Delay, c.Status, c.Crashes = store.ParkDelay, store.StatusParked, store.MaxCrashes
+		c.Status, c.Crashes = store.StatusParked, store.MaxCrashes
 		c.SetError, c.Error = true, policy.CrashedText
 	case expired: // it may only have run beside the cause, so its attempt is refunded
 		c.Crashes++
@@ -110,14 +110,9 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	case s.config.Turnstile.acquitting():
 		c.Crashes = 1
 	}
-	c.Mark = store.MarkFor(c.Status, c.Crashes)
 	if expired || len(s.suspects.waiting) == 0 {
 		s.suspects.since = time.Now()
 	}
-	if b.marked == nil {
-		b.marked = make(map[string]time.Time)
-	}
-	b.marked[header.ID] = header.Due
 	b.changes = append(b.changes, c)
 	return queue.Taken
 }
@@ -127,7 +122,7 @@ func (s *Scheduler) postponeChange(r store.Row) store.Change {
 	return store.Change{
 		QueueChange: store.QueueChange{
 			ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts,
-			Delay: s.term(), Attempts: r.Attempts, Mark: store.MarkFor(store.StatusCrashed, r.Crashes),
+			Delay: s.term(), Attempts: r.Attempts,
 		},
 		Pos: store.NoPosition, Status: store.StatusCrashed, Crashes: r.Crashes,
 	}
