@@ -190,8 +190,8 @@ func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error
 }
 
 // RetryAll is like [Admin.Retry] for all messages and late alarms of a kind that have failed, and counts
-// them. It leaves running ones alone, unless the Store is no [LeaseStore]. If a host did not answer, the
-// error wraps [ErrIncomplete].
+// them. It leaves running ones alone, unless the Store is no [LeaseStore]. The same goes for those that
+// a [RetryAfter] postpones for more than another hour. If a host did not answer, the error wraps [ErrIncomplete].
 func (a Admin) RetryAll(ctx context.Context, kind string) (int, error) {
 	r, err := a.do(ctx, admin.RetryAllEvent, admin.Request{Kind: kind})
 	return r.Count, err

@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
@@ -70,8 +71,8 @@ func (p *program[S]) Instantiate(a *actor.Activation) actor.Instance {
 // admitDelivery refuses a message or an alarm whose handler must not start, given its failed attempts.
 // The receiver decides, because the sender may be of another kind or release.
 func (p *program[S]) admitDelivery(failures int) error {
-	switch limit := p.kind.MaxAttempts; {
-	case limit > 0 && failures >= limit:
+	switch {
+	case policy.Exhausted(failures, p.kind.MaxAttempts):
 		return actor.BadRequest{Err: protocol.Refusal(protocol.ErrExhausted)}
 	case !p.pause.Admit():
 		return actor.BadRequest{Err: protocol.Refusal(protocol.ErrPaused)}

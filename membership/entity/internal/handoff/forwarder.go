@@ -28,8 +28,8 @@ type Messages interface {
 	// Reattach undoes Detach.
 	Reattach([]protocol.ParcelMessage)
 
-	// RetryAll ends their backoff.
-	RetryAll()
+	// EndBackoffs ends their backoff.
+	EndBackoffs()
 
 	// Adopt adds those of another host, and reports false if it has no capacity for them.
 	Adopt([]protocol.ParcelMessage) bool
@@ -82,7 +82,7 @@ func (f *Forwarder) forward(draining func() bool) {
 	defer f.forwarding.Unlock()
 	began := time.Now()
 	if epoch, _ := f.sender.table.Current(); len(heirsOf(epoch.Placement)) == 0 {
-		f.messages.RetryAll() // a backoff may outlast the drain's deadline
+		f.messages.EndBackoffs() // a backoff may outlast the drain's deadline
 	}
 	var backoff flow.Backoff
 	for turn := 0; draining(); turn++ {

@@ -146,6 +146,7 @@ func (x *Dispatcher) startLocked(deliveries []*Delivery) {
 	for _, d := range deliveries {
 		ctx, cancel := context.WithCancel(x.Life)
 		d.Cancel = cancel
+		d.inFlight = true
 		d.Attempts = d.Backoff.Failures + 1
 		go func() {
 			defer cancel()
@@ -190,7 +191,23 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 
 // finishLocked ends the flight of d, and starts the next deliveries to its receiver.
 func (x *Dispatcher) finishLocked(d *Delivery, took time.Duration, err error) {
+	d.inFlight = false
 	d.Err = err
 	x.Note(&d.Message, err, 0)
 	x.startLocked(d.Pool.finish(d, took))
+}
+
+// returnAlarm ends the delivery of an alarm. Unless its entity has replaced it, it is parked or runs again.
+func (x *Dispatcher) returnAlarm(d *Delivery) {
+	failures := d.Backoff.Failures
+	if policy.Classify(d.Err) == policy.Failed {
+		failures++
+	}
+	if d.Err == nil || !policy.Parks(d.Err, failures, x.MaxAttempts) {
+		x.Schedule.Postpone(d.alarm, d.Err)
+		return
+	}
+	if x.Schedule.Park(d.alarm, failures) {
+		x.LogParked(&store.Message{Key: d.Key, Attempts: failures}, "")
+	}
 }

@@ -117,8 +117,8 @@ func (x *Dispatcher) retryMessage(id string) bool {
 	return true
 }
 
-// RetryAll ends the backoff of every message that is not parked.
-func (x *Dispatcher) RetryAll() {
+// EndBackoffs ends the backoff of every message that is not parked, for a drain.
+func (x *Dispatcher) EndBackoffs() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, d := range x.accepted {
@@ -229,7 +229,7 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	x.finishLocked(d, took, err)
 	ended := d.Dropped || x.Life.Err() != nil
 	// Messages that cannot send theirs because they fill the outbox would otherwise block it permanently.
-	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.Exhausted()
+	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
 	lost := blocking || d.Progress.Lost()
 	wasParked := d.Parked
 	if ended || lost {
@@ -262,7 +262,11 @@ func (x *Dispatcher) postponeLocked(d *Delivery) {
 	} else {
 		delay = d.Backoff.Next(d.Err, policy.FirstMessageDelay)
 	}
-	d.Parked = x.exhausted(d, d.Backoff.Failures)
+	maxAttempts := x.MaxAttempts
+	if d.Kind != x.Kind { // only the receiver knows its limit
+		maxAttempts = 0
+	}
+	d.Parked = policy.Parks(d.Err, d.Backoff.Failures, maxAttempts)
 	if !d.Parked {
 		x.backOffLocked(d, delay)
 		return
@@ -295,7 +299,7 @@ func (x *Dispatcher) RetryFailed(context.Context, bool) (int, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, d := range x.accepted {
-		if !d.IsAlarm() && !d.Dropped && d.Backoff.Failures > 0 {
+		if !d.IsAlarm() && !d.Dropped && !d.mayBeRunning() && policy.InRetryAll(d.row(), time.Now()) {
 			x.retryLocked(d)
 			n++
 		}

@@ -88,7 +88,7 @@ func TestParkedMessageWaitsForAnOperator(t *testing.T) {
 		f := newFixture(t, errDeclined)
 		f.send("a")
 		f.wantAfter(time.Minute, 3, store.Backlog{Parked: 1})
-		f.RetryAll()
+		f.EndBackoffs()
 		f.wantAfter(time.Minute, 3, store.Backlog{Parked: 1})
 		if n, err := f.RetryFailed(t.Context(), true); n != 1 || err != nil {
 			t.Errorf("RetryFailed = %d, %v, want 1, nil", n, err)

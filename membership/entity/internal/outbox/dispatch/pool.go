@@ -18,9 +18,10 @@ type Delivery struct {
 	Added time.Time // to the pool
 	alarm *Alarm    // if it was taken from the Schedule
 
-	Backoff policy.Backoff // counts the earlier attempts; the Attempts of Message include the running one
-	Err     error          // of the last attempt
-	ticket  uint64         // of the turn for the next attempt, if any
+	Backoff  policy.Backoff // counts the earlier attempts; the Attempts of Message include the running one
+	Err      error          // of the last attempt
+	inFlight bool           // an attempt has begun, and not ended
+	ticket   uint64         // of the turn for the next attempt, if any
 
 	DueAgain time.Time // after a failed attempt
 
@@ -35,6 +36,10 @@ type Delivery struct {
 
 // Receiver returns the name of the queue to which d belongs.
 func (d *Delivery) Receiver() string { return d.Kind + "/" + d.Key }
+
+// mayBeRunning is the equivalent of a stored row's lease. A parked message is offered to its receiver now and then,
+// but does not run.
+func (d *Delivery) mayBeRunning() bool { return d.inFlight && !d.Parked }
 
 // A Pool holds deliveries in a queue per receiver. Only a window of each queue is in flight: enough
 // to share commits, but too few to delay the receiver's other callers, or to time out in its

@@ -49,6 +49,12 @@ type Alarm struct {
 // inFlight reports whether an alarm that is not dropped is being delivered.
 func (a *Alarm) inFlight() bool { return a.index < 0 && !a.parked }
 
+// row describes an alarm as a store would while it does not run.
+func (a *Alarm) row() store.Row {
+	m := store.Message{Key: a.Key, Created: a.At.Time(), Due: a.Due.Time(), Attempts: a.backoff.Failures}
+	return store.Row{Message: m, Status: statusOf(a.parked, a.postponed, m.Attempts)}
+}
+
 // NewSchedule returns an empty schedule.
 func NewSchedule() *Schedule {
 	return &Schedule{wakeups: make(chan struct{}, 1), byKey: make(map[string]*Alarm), fired: make(map[*Alarm]bool)}
@@ -158,7 +164,7 @@ func (s *Schedule) Restore(key string, at store.AlarmTime, b protocol.AlarmBacko
 	}
 	a.parked = b.Wait == protocol.ParkedWait
 	if !a.parked {
-		a.postponed = b.Wait > store.LongPostponement // no backoff in memory is that long
+		a.postponed = b.Wait > policy.MaxMemoryBackoff
 		s.pushLocked(a)
 	}
 }
@@ -227,8 +233,7 @@ func (s *Schedule) Late(now time.Time) (rows []store.Row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for a := range s.lateLocked(now) {
-		m := store.Message{Key: a.Key, Created: a.At.Time(), Due: a.Due.Time(), Attempts: a.backoff.Failures}
-		rows = append(rows, store.Row{Message: m, Status: statusOf(a.parked, a.postponed, m.Attempts)})
+		rows = append(rows, a.row())
 	}
 	return rows
 }
@@ -245,12 +250,12 @@ func (s *Schedule) Retry(id string) bool {
 	return true
 }
 
-// RetryFailed makes the late alarms that have failed due now, and counts them.
+// RetryFailed makes the late alarms for which policy.InRetryAll holds due now, and counts them.
 func (s *Schedule) RetryFailed() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range slices.Collect(s.lateLocked(time.Now())) { // a retry changes the heap
-		if a.backoff.Failures > 0 {
+		if !a.inFlight() && policy.InRetryAll(a.row(), time.Now()) {
 			s.retryLocked(a)
 			n++
 		}

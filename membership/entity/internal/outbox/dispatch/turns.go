@@ -20,6 +20,7 @@ func (x *Dispatcher) putBack(d *Delivery) bool {
 		return false
 	}
 	d.Cancel = nil
+	d.inFlight = false
 	r := d.Pool.receivers[d.Receiver()]
 	r.inFlight--
 	r.queue = slices.Insert(r.queue, 0, d)

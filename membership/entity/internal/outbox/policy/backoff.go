@@ -7,6 +7,19 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
+// This file has the delays of both modes. Other code derives its limits from them.
+
+const (
+	// jitterDivisor makes [Jitter] add up to a quarter.
+	jitterDivisor = 4
+
+	// MaxMemoryBackoff is the longest backoff in memory mode, with its jitter.
+	MaxMemoryBackoff = maxMemoryDelay + maxMemoryDelay/jitterDivisor
+
+	// MaxBackoff is the longest time for which a failure delays a row in either mode. The queue may add a second.
+	MaxBackoff = max(maxStoreDelay+maxStoreDelay/jitterDivisor, MaxMemoryBackoff) + time.Second
+)
+
 // The limits of the backoff in memory mode. With jitter, maxMemoryDelay becomes at most 30 seconds.
 const (
 	FirstMessageDelay = 100 * time.Millisecond
@@ -24,7 +37,7 @@ type Backoff struct {
 // BackoffAfter returns the backoff that follows a number of failures on another host.
 func BackoffAfter(failures int, first time.Duration) Backoff {
 	b := Backoff{Failures: max(failures, 0)}
-	for i := 0; i < failures && !b.Exhausted(); i++ {
+	for i := 0; i < failures && !b.AtLimit(); i++ {
 		b.double(first)
 	}
 	return b
@@ -45,14 +58,14 @@ func (b *Backoff) Next(err error, first time.Duration) time.Duration {
 
 func (b *Backoff) double(first time.Duration) { b.delay = min(max(2*b.delay, first), maxMemoryDelay) }
 
-// Exhausted reports whether the delay has reached its limit.
-func (b *Backoff) Exhausted() bool { return b.delay == maxMemoryDelay }
+// AtLimit reports whether the delay has reached its limit.
+func (b *Backoff) AtLimit() bool { return b.delay == maxMemoryDelay }
 
 // Restart returns to the first delay, for an operator's retry.
 func (b *Backoff) Restart() { b.delay = 0 }
 
 // Jitter lengthens a delay by up to a quarter, so that rows which fail together do not return together.
-func Jitter(delay time.Duration) time.Duration { return delay + rand.N(delay/4+1) }
+func Jitter(delay time.Duration) time.Duration { return delay + rand.N(delay/jitterDivisor+1) }
 
 // PostponedDelay returns the delay for a handler that has asked for one. Its jitter is at most 30
 // seconds, because the handler knows when it can succeed.
@@ -80,7 +93,7 @@ const (
 
 // StoreDelay returns the backoff of a row after its given number of failures, which is positive.
 func StoreDelay(failures int) time.Duration {
-	return min(firstStoreDelay<<min(max(failures-1, 0), 12), maxStoreDelay)
+	return min(firstStoreDelay<<min(max(failures-1, 0), 20), maxStoreDelay) // a larger shift could overflow
 }
 
 // BlockedDelay returns the backoff of a row that has been [Blocked] for the given time. No column counts

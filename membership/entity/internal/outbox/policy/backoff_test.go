@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -96,6 +97,17 @@ func TestDelayUntil(t *testing.T) {
 	for until, want := range map[time.Duration]time.Duration{-time.Second: 0, 1: time.Microsecond, time.Second: time.Second + time.Microsecond} {
 		if got := policy.DelayUntil(now.Add(until), now); got != want {
 			t.Errorf("the delay for %v is %v, want %v", until, got, want)
+		}
+	}
+}
+
+func TestRetryAllReachesTheLongestBackoff(t *testing.T) {
+	now := time.Now()
+	for range 1000 {
+		delay := policy.Jitter(policy.StoreDelay(1 << 30))
+		row := store.Row{Message: store.Message{Attempts: 1, Due: now.Add(delay)}, Status: store.StatusFailed}
+		if !policy.InRetryAll(row, now) {
+			t.Fatalf("RetryAll skips a row with a backoff of %v", delay)
 		}
 	}
 }

@@ -47,9 +47,7 @@ func Judge(a Attempt) Verdict {
 	case outcome == Blocked && a.Blocked >= 0:
 		v.Delay = BlockedDelay(a.Blocked)
 	}
-	// A message that has the ID of another request would otherwise run once that ID has expired.
-	reusesID := errors.Is(a.Err, protocol.ErrRequestID) && Classify(a.Err) == Blocked
-	if reusesID || errors.Is(a.Err, protocol.ErrExhausted) || a.MaxAttempts > 0 && v.Failures >= a.MaxAttempts {
+	if Parks(a.Err, v.Failures, a.MaxAttempts) {
 		return Verdict{Status: store.StatusParked, Failures: v.Failures}
 	}
 	if !a.Exact {
@@ -70,4 +68,27 @@ func postpone(a Attempt) Verdict {
 		v.Punctual = false
 	}
 	return v
+}
+
+// Exhausted reports whether a message or an alarm with the given failures has reached entity.Kind.MaxAttempts,
+// which is 0 for no limit.
+func Exhausted(failures, maxAttempts int) bool { return maxAttempts > 0 && failures >= maxAttempts }
+
+// Parks reports whether a message or an alarm must wait for an operator, in either mode. Its delivery has ended
+// with err, and the failures include that one. A caller that does not know the receiver's limit passes 0; the
+// receiver then refuses the next attempt with protocol.ErrExhausted.
+func Parks(err error, failures, maxAttempts int) bool {
+	// A message that has the ID of another request would otherwise run once that ID has expired.
+	reusesID := errors.Is(err, protocol.ErrRequestID) && Classify(err) == Blocked
+	return reusesID || errors.Is(err, protocol.ErrExhausted) || Exhausted(failures, maxAttempts)
+}
+
+// InRetryAll reports whether entity.Admin.RetryAll applies to a decoded row, in either mode. The row must have
+// failed, and not be running. If its handler has since postponed it beyond any backoff, it keeps that time: a
+// store could find it only by reading all future alarms.
+func InRetryAll(r store.Row, now time.Time) bool {
+	if r.Attempts == 0 || r.Status == store.StatusRunning {
+		return false
+	}
+	return r.Status == store.StatusParked || r.Due.Sub(now) <= MaxBackoff
 }

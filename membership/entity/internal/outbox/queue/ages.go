@@ -16,9 +16,6 @@ const (
 	// notableAge is the age below which a backlog is not worth a closer look.
 	notableAge = 10 * time.Second
 
-	// maxBackoff is the longest time for which a failure or a lease delays a row.
-	maxBackoff = time.Hour + time.Second
-
 	// These limit the rows that a measurement reads whole, to find the oldest row behind them.
 	maxListedRows  = 1000
 	maxListedBytes = 4 << 20
@@ -143,7 +140,7 @@ func oldestListed(oldest []store.Row, alarm, complete bool) (age time.Duration, 
 
 // upcomingAges estimates the greatest ages among the rows that run next, whose headers lack their creation.
 func upcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
-	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: maxBackoff, Limit: store.MaxCount})
+	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: policy.MaxBackoff, Limit: store.MaxCount})
 	for _, r := range headersOf(entries) {
 		if r.IsAlarm() {
 			r.Created = policy.Earliest(now, r.Due).Add(-2 * policy.StoreDelay(r.Attempts)) // the sum of its backoffs

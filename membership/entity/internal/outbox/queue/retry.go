@@ -6,11 +6,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// RetryFailed makes the rows of the kind that have failed and are not running due now, without attempts,
+// RetryFailed makes the rows of the kind for which policy.InRetryAll holds due now, without attempts,
 // and counts them. Its error is for the operator.
 func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
 	kind := q.config.Kind
@@ -19,7 +20,7 @@ func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
 	}
 	// List all rows first, because one that is retried may fail again meanwhile.
 	retries := make(map[string]store.QueueChange)
-	for _, query := range []store.QueueQuery{{Kinds: []string{kind}, Within: maxBackoff}, store.ParkedQuery(kind)} {
+	for _, query := range []store.QueueQuery{{Kinds: []string{kind}, Within: policy.MaxBackoff}, store.ParkedQuery(kind)} {
 		if err := q.addRetries(ctx, query, retries); err != nil {
 			return 0, fmt.Errorf("%w: %v", protocol.ErrStore, err)
 		}
@@ -38,9 +39,9 @@ func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
 func (q *Queue) addRetries(ctx context.Context, query store.QueueQuery, retries map[string]store.QueueChange) error {
 	pages := pager{query}
 	for {
-		rows, _, full, err := pages.page(ctx, q.leases)
+		rows, now, full, err := pages.page(ctx, q.leases)
 		for _, r := range rows {
-			if r.Attempts > 0 && r.Status != store.StatusRunning {
+			if policy.InRetryAll(r, now) {
 				retries[r.ID] = store.QueueChange{ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts}
 			}
 		}
