@@ -122,20 +122,25 @@ func (r *ringFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&r.probes, "probes", 0, "probes per lookup, if the topology does not specify them (default 1)")
 }
 
-// loadTopology reads a topology and builds its ring, if that fits in memory.
+// loadTopology reads a topology and builds its ring, unless that is too large.
 func (e *env) loadTopology(path string, r ringFlags) (*topology.Topology, *hashring.Ring, error) {
 	t, err := e.readTopology(path, r)
 	if err != nil {
 		return nil, nil, err
 	}
+	e.shrinkWeights(topology.Shrink{From: topology.SlowPoints}, t)
 	ring, err := e.buildRing(t)
 	return t, ring, err
 }
 
-// slowPoints is the number of points above which a ring takes seconds to build.
-const slowPoints = 1 << 24
+// shrinkWeights applies s, and reports a change on stderr.
+func (e *env) shrinkWeights(s topology.Shrink, sides ...*topology.Topology) {
+	if note := s.Apply(sides...); note != "" {
+		e.note("%s", note)
+	}
+}
 
-// buildRing builds the ring of a topology, if that fits in memory.
+// buildRing builds the ring of a topology, unless that is too large.
 func (e *env) buildRing(t *topology.Topology) (*hashring.Ring, error) {
 	if t.Partitions != nil {
 		return nil, cli.Usagef("%s is a partition table, but this command needs a ring; to place its nodes on one, extract them with jq .nodes from its JSON", t.Name)
@@ -144,7 +149,7 @@ func (e *env) buildRing(t *topology.Topology) (*hashring.Ring, error) {
 	if err := size.Check(0); err != nil {
 		return nil, cli.Usagef("%s: %w", t.Name, err)
 	}
-	if size.Points() >= slowPoints {
+	if size.Points() >= topology.SlowPoints {
 		e.note("%s: building a ring of %.0f points; smaller weights or fewer points are faster", t.Name, size.Points())
 	}
 	ring, err := t.Ring()

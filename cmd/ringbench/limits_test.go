@@ -32,6 +32,59 @@ func TestWorkThatWouldTakeHoursIsRefused(t *testing.T) {
 	}
 }
 
+// ringCommands are the command lines that build the ring of the file "nodes".
+var ringCommands = []string{
+	"plan --from nodes --to nodes",
+	"plan --from nodes --from-scheme twemproxy --to nodes --keys seq:n=99",
+	"replay --topology nodes --trace seq:n=99",
+	"verify --write golden --topology nodes --keys seq:n=99",
+	"run --topology nodes --algo ring --only memory --keys seq:n=99",
+}
+
+func TestSelectedWeightsAreDividedForALargeRing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{"nodes": "name,millicores\n" + repeated("s%d,16000\n", 20) + repeated("l%d,48000\n", 20)})
+	const tune = "tune --topology nodes --peak 50 --probes 1 --keys seq:n=99 --time 1ms --patience 0"
+	for _, line := range append([]string{tune}, ringCommands...) {
+		if _, stderr := expect(t, 0, line+" --weight-field millicores"); !strings.Contains(stderr, "divided all weights by 16000") {
+			t.Errorf("%s: the weights were not divided:\n%s", line, stderr)
+		}
+	}
+	if _, stderr := expect(t, 0, "plan --from nodes --to nodes --partitions 64 --weight-field millicores"); strings.Contains(stderr, "divided") {
+		t.Errorf("a partition table has no points, but:\n%s", stderr)
+	}
+	writeFiles(t, map[string]string{"churn": `{"at":1,"op":"add","id":"new","weight":24000}`})
+	if _, stderr := expect(t, 0, "replay --topology nodes --trace seq:n=99 --churn churn --weight-field millicores"); !strings.Contains(stderr, "by 8000") {
+		t.Errorf("the divisor ignores the churn:\n%s", stderr)
+	}
+	writeFiles(t, map[string]string{"bytes": "a 8000000000\n", "churn": `{"at":1,"op":"add","id":"new","weight":2}`})
+	if _, stderr := expect(t, 0, "replay --topology bytes --trace seq:n=99 --churn churn"); !strings.Contains(stderr, "not apply to the churn") {
+		t.Errorf("no warning about the unit of the churn:\n%s", stderr)
+	}
+}
+
+func TestExactWeightsAreRefusedForALargeRing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{
+		"one":   "a\n",
+		"nodes": "name,weight\n" + repeated("n%d,53000\n", 4),
+		"churn": repeated(`{"at":1,"op":"add","id":"n%d","weight":53000}`+"\n", 4),
+		"ring":  `{"version":1,"layout":"v1","points":600,"probes":1,"fingerprint":"00","nodes":[{"id":"a","weight":60000}]}`,
+	})
+	for _, line := range append([]string{
+		"plan --from ring --to one",
+		"plan --from nodes --from-scheme nginx --to one",
+		"replay --topology one --trace seq:n=9 --churn churn",
+		"run --nodes 4 --weights 53000 --algo nginx --only memory --keys seq:n=9",
+		"tune --nodes 600 --weights 60000 --peak 100 --keys seq:n=1000",
+	}, ringCommands...) {
+		// A small machine reaches its own limit first.
+		if _, stderr := expect(t, 2, line); !strings.Contains(stderr, "limit of 33554432") && !strings.Contains(stderr, "not enough memory") {
+			t.Errorf("%s: the error states no limit:\n%s", line, stderr)
+		}
+	}
+}
+
 func TestIDsStayText(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFiles(t, map[string]string{"nodes": `["=1+1", "-5", "\u001b[31m\u202e"]`, "one": "a\n"})

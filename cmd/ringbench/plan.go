@@ -146,6 +146,7 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 		return err
 	}
 	e.checkSides(from, to)
+	e.shrinkWeights(topology.Shrink{From: topology.SlowPoints}, from, to)
 	if err := plan.Fits(from, to, p.json); err != nil {
 		return cli.Usagef("%w", err)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -87,11 +88,14 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 		if t.Partitions != nil {
 			return plan.Placement{Side: plan.DescribeTable(t.Name, t.Partitions), Nodes: t.Nodes, Picker: t.Partitions}, nil
 		}
+		// The other side keeps its weights, so the plan must compare them with those of the file.
+		nodes := slices.Clone(t.Nodes)
+		e.shrinkWeights(topology.Shrink{From: topology.SlowPoints}, t)
 		ring, err := e.buildRing(t)
 		if err != nil {
 			return plan.Placement{}, err
 		}
-		return plan.Placement{Side: plan.DescribeRing(t.Name, ring.Snapshot()), Nodes: t.Nodes, Picker: ring.Snapshot()}, nil
+		return plan.Placement{Side: plan.DescribeRing(t.Name, ring.Snapshot()), Nodes: nodes, Picker: ring.Snapshot()}, nil
 	}
 	t, err := e.readTopology(path, ringFlags{})
 	if err != nil {
@@ -105,6 +109,9 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 	}
 	if err := memory.Check(algo.TableBytes(o, len(t.Nodes), t.Size().Weight)); err != nil {
 		return plan.Placement{}, cli.Usagef("%s: scheme %s: %w", t.Name, scheme, err)
+	}
+	if err := topology.CheckPoints(algo.TablePoints(o, len(t.Nodes), t.Size().Weight)); err != nil {
+		return plan.Placement{}, cli.Usagef("%s: scheme %s: %w; use smaller weights or fewer points", t.Name, scheme, err)
 	}
 	table, err := compat.New(o, t.Nodes...)
 	if err != nil {

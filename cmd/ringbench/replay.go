@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/replay"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -107,6 +108,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	if err != nil {
 		return err
 	}
+	e.shrinkWithChurn(nodes, config.Events)
 	set, err := e.loadKeys(cmd.Context(), r.keys)
 	if err != nil {
 		return err
@@ -199,4 +201,20 @@ func bar(value, most float64) string {
 		return ""
 	}
 	return strings.Repeat("#", max(1, int(value/most*barWidth+0.5)))
+}
+
+// shrinkWithChurn is like shrinkWeights, and includes the weights that the events set.
+func (e *env) shrinkWithChurn(t *topology.Topology, events []replay.Event) {
+	var weights []*int
+	for i := range events {
+		// A weight of 1 is the default, which is not in the unit of the topology.
+		if events[i].Weight > 1 {
+			weights = append(weights, &events[i].Weight)
+		}
+	}
+	if t.Scaled() && len(weights) > 0 {
+		// A churn file cannot hold such large weights, so its unit is unknown.
+		e.note("warning: that divisor does not apply to the churn file; give its weights on the divided scale")
+	}
+	e.shrinkWeights(topology.Shrink{From: topology.SlowPoints, Later: weights}, t)
 }

@@ -183,10 +183,11 @@ func (e *env) useTopology(cmd *cobra.Command, r *runCommand, c *measure.Config) 
 	if err != nil {
 		return err
 	}
-	c.SetTopology(t)
 	if (t.Stated.Points || t.Cluster) && !e.given(cmd, "points") {
 		c.Points = []int{t.Size().PerWeight}
 	}
+	e.shrinkWeights(topology.Shrink{From: topology.SlowRepeatedPoints, PerWeight: slices.Max(c.Points)}, t)
+	c.SetTopology(t)
 	if t.Stated.Probes && !e.given(cmd, "probes") {
 		c.Probes = []int{t.Size().Probes}
 	}

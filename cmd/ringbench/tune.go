@@ -120,6 +120,7 @@ func (e *env) tuneNodes(t *tuneCommand, mc *measure.Config) ([]hashring.Node, er
 		if err != nil {
 			return nil, err
 		}
+		e.shrinkWeights(topology.Shrink{From: topology.SlowRepeatedPoints}, file)
 		mc.SetTopology(file)
 		return file.Nodes, nil
 	}
@@ -239,9 +240,9 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	return err
 }
 
-// tooLarge makes a lack of memory a usage error, as it is in the other commands.
+// tooLarge makes a lack of memory, or too many points, a usage error, as it is in the other commands.
 func tooLarge(err error) error {
-	if errors.Is(err, memory.ErrLimit) {
+	if errors.Is(err, memory.ErrLimit) || errors.Is(err, topology.ErrPoints) {
 		return cli.Usagef("%w", err)
 	}
 	return err

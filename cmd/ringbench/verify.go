@@ -163,7 +163,8 @@ func (e *env) checkGolden(ctx context.Context, v *verifyCommand) error {
 	for i, n := range file.Nodes {
 		nodes[i] = n.Node
 	}
-	if err := topology.SizeOf(hashring.Options{Layout: file.Layout, Points: file.Points}, nodes).Check(0); err != nil {
+	// Only memory limits this ring, because every golden file that a release wrote must open.
+	if err := topology.SizeOf(hashring.Options{Layout: file.Layout, Points: file.Points}, nodes).CheckMemory(0); err != nil {
 		return cli.Usagef("%s: %w", v.file, err)
 	}
 	first, total, err := file.Check(ctx, v.top)

@@ -116,14 +116,28 @@ func (a *Algorithm) Estimate(n int, weight int64, s Setting) float64 {
 	if a.Scheme != 0 {
 		return TableBytes(compat.Options{Scheme: a.Scheme}, n, weight)
 	}
-	points, perPoint := float64(weight), a.weightBytes
+	perPoint := a.weightBytes
 	if a.Points {
-		points, perPoint = points*float64(s.Points), 16
+		perPoint = 16
+	}
+	return 128*float64(n) + perPoint*a.TotalPoints(n, weight, s) + a.tableBytes
+}
+
+// TotalPoints returns the number of points that building such a placement computes.
+func (a *Algorithm) TotalPoints(n int, weight int64, s Setting) float64 {
+	var points float64
+	switch {
+	case a.Scheme != 0:
+		points = TablePoints(compat.Options{Scheme: a.Scheme}, n, weight)
+	case a.Points:
+		points = float64(weight) * float64(s.Points)
+	case a.weightBytes > 0:
+		points = float64(weight)
 	}
 	if points > hashring.MaxPoints {
-		points = 0 // rejected without allocating
+		return 0 // rejected without allocating
 	}
-	return 128*float64(n) + perPoint*points + a.tableBytes
+	return points
 }
 
 // New makes a placement of nodes.

@@ -45,6 +45,11 @@ func Schemes() []*Algorithm {
 // TableBytes estimates the peak memory of building a [compat.Table] of n nodes with the
 // given total weight.
 func TableBytes(o compat.Options, n int, weight int64) float64 {
+	return 256*float64(n) + 24*TablePoints(o, n, weight) + 4*float64(o.Partitions)
+}
+
+// TablePoints estimates the number of points that building such a table computes.
+func TablePoints(o compat.Options, n int, weight int64) float64 {
 	var points float64
 	switch o.Scheme {
 	case compat.GoRedis:
@@ -62,7 +67,7 @@ func TableBytes(o compat.Options, n int, weight int64) float64 {
 	if points > hashring.MaxPoints {
 		points = 0 // rejected without allocating
 	}
-	return 256*float64(n) + 24*points + 4*float64(o.Partitions)
+	return points
 }
 
 // A schemePlacement builds a new table for every change, as the other systems do.

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
@@ -9,11 +10,11 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// fits returns an error if the run would exceed the available memory. A timed
-// pass holds two instances of every configuration; changes and exact metrics
+// fits returns an error if the run would exceed the available memory or the limit on points.
+// A timed pass holds two instances of every configuration; changes and exact metrics
 // work on a few copies of one.
 func (c *Config) fits() error {
-	held, working := 0.0, 0.0
+	var held, working, points float64
 	for _, n := range c.Nodes {
 		nodes, err := c.nodes(n)
 		if err != nil {
@@ -28,10 +29,11 @@ func (c *Config) fits() error {
 				if c.wants(Lookup) || c.wants(Build) || c.wants(Replicas) {
 					held += 2 * bytes
 				}
+				points = max(points, a.TotalPoints(n, size.Weight, s))
 				working = max(working, c.workingBytes(a, n, size, bytes))
 			}
 		}
-		if err := memory.Check(held + working + pool); err != nil {
+		if err := cmp.Or(memory.Check(held+working+pool), topology.CheckPoints(points)); err != nil {
 			return fmt.Errorf("configurations of up to %d nodes: %w; use fewer nodes, points or algorithms, or smaller weights", n, err)
 		}
 	}

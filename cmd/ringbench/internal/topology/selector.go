@@ -36,6 +36,7 @@ var errNoField = errors.New("no record has the selected fields")
 func (p *parser) reselect(s Selectors, usualErr error) (*Topology, error) {
 	q := newParser(p.name, "", p.data)
 	q.selecting = true
+	q.weightSelected = s.Weight != ""
 	read := q.selectColumns
 	if isJSON(p.data) {
 		read = q.selectPaths
@@ -46,6 +47,7 @@ func (p *parser) reselect(s Selectors, usualErr error) (*Topology, error) {
 	err := q.explain(read(fields{s.ID, s.Port, s.Weight, s.Zone}))
 	if usualErr == nil && len(p.top.Nodes) > 0 && errors.Is(err, errNoField) {
 		p.top.Unselected = err
+		p.weightSelected = q.weightSelected
 		return p.result(nil)
 	}
 	return q.result(err)

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
@@ -36,6 +37,29 @@ func countBytes(data []byte, set string) int {
 	return n
 }
 
+const (
+	// SlowPoints is the number of points from which a ring takes seconds to build.
+	SlowPoints = 1 << 24
+
+	// SlowRepeatedPoints is like SlowPoints for the commands that build a ring many times.
+	SlowRepeatedPoints = 1 << 21
+
+	// MaxPoints is the number of points of the largest ring that ringbench builds from a
+	// topology or from flags. Commands on larger ones would take minutes.
+	MaxPoints = 1 << 25
+)
+
+// ErrPoints reports a ring of more than [MaxPoints] points.
+var ErrPoints = errors.New("ring too large")
+
+// CheckPoints returns an error wrapping [ErrPoints] if points exceeds [MaxPoints].
+func CheckPoints(points float64) error {
+	if points > MaxPoints {
+		return fmt.Errorf("%w: %.0f points exceed the limit of %d", ErrPoints, points, MaxPoints)
+	}
+	return nil
+}
+
 // Size holds the dimensions of a ring, for estimating memory before it is built.
 type Size struct {
 	Nodes     int
@@ -65,6 +89,9 @@ func (s Size) Points() float64 {
 	return 0
 }
 
+// total is like [Size.Points] for a ring of any size.
+func (s Size) total() int64 { return s.Weight * int64(s.PerWeight) }
+
 // Bytes estimates the memory of the ring and its list of nodes.
 func (s Size) Bytes() float64 { return 16*s.Points() + 256*float64(s.Nodes) }
 
@@ -77,11 +104,22 @@ func (s Size) DiffBytes() float64 {
 	return 8 * s.Points()
 }
 
-// Check returns an error wrapping [memory.ErrLimit] unless the ring and extra
-// more bytes fit in memory.
+// Check is like [Size.CheckMemory], but also applies [CheckPoints].
 func (s Size) Check(extra float64) error {
-	if err := memory.Check(s.Bytes() + extra); err != nil {
-		return fmt.Errorf("total weight %d at %d points per unit of weight: %w; use smaller weights or fewer points", s.Weight, s.PerWeight, err)
+	if err := s.CheckMemory(extra); err != nil {
+		return err
 	}
-	return nil
+	return s.explain(CheckPoints(float64(s.total())))
+}
+
+// CheckMemory returns an error wrapping [memory.ErrLimit] unless the ring and extra
+// more bytes fit in memory.
+func (s Size) CheckMemory(extra float64) error { return s.explain(memory.Check(s.Bytes() + extra)) }
+
+// explain adds the size and the remedy to err, unless it is nil.
+func (s Size) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("total weight %d at %d points per unit of weight: %w; use smaller weights or fewer points", s.Weight, s.PerWeight, err)
 }

@@ -104,6 +104,7 @@ type Topology struct {
 	how     string // describes the input
 	assumed bool   // the input has a layout, but does not state it
 
+	relative    bool            // only the ratios of the weights matter; see [Shrink]
 	unscaled    []hashring.Node // the nodes as read, if their weights may be sizes
 	weightLimit int             // replaces scaledMax, if it is larger
 	scaling     string          // the note about the scaling
@@ -261,6 +262,11 @@ func (p *parser) result(err error) (*Topology, error) {
 		p.top.unscaled = slices.Clone(p.top.Nodes)
 		ScaleWeights(&p.top)
 	}
+	// A file that lacks the selected field has the same kind of weights only if they look like sizes.
+	selected := p.weightSelected && (p.top.Unselected == nil || p.top.unscaled != nil)
+	if selected && p.scalable() {
+		p.top.relative = true
+	}
 	return &p.top, nil
 }
 
@@ -371,9 +377,10 @@ type parser struct {
 	// that an error in it needs no preview.
 	identified bool
 
-	selecting bool            // the user chose the fields
-	report    bool            // the input is a JSON report of clusterluck
-	warned    map[string]bool // by format
+	selecting      bool            // the user chose the fields
+	weightSelected bool            // the user chose that of the weight
+	report         bool            // the input is a JSON report of clusterluck
+	warned         map[string]bool // by format
 
 	// lines is the number of line ends before the offset counted. It keeps lineAt linear.
 	lines, counted int

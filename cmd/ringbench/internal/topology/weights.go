@@ -163,12 +163,16 @@ func ScaleWeights(topologies ...*Topology) {
 			t.Nodes[i].Weight = max(1, int(math.Round(float64(n.Weight)/float64(divisor))))
 		}
 		if t.unscaled != nil {
+			t.relative = true
 			t.Notes = slices.DeleteFunc(t.Notes, func(s string) bool { return s == t.scaling })
 			t.scaling = fmt.Sprintf(note, divisor, hashring.MaxWeight)
 			t.Notes = append(t.Notes, t.scaling)
 		}
 	}
 }
+
+// Scaled reports whether [ScaleWeights] has divided the weights.
+func (t *Topology) Scaled() bool { return t.scaling != "" }
 
 func gcd(a, b int) int {
 	for b != 0 {
