@@ -25,6 +25,7 @@ type chart struct {
 // A series holds the values of one configuration at each size.
 type series struct {
 	label  string
+	style  int // selects the color and the marker
 	points []dot
 }
 
@@ -52,14 +53,14 @@ func chartTitles(s *sheet) [][2]string {
 }
 
 // charts returns the plots of a result.
-func charts(f *result.File) []chart {
+func charts(f *result.File, styles palette) []chart {
 	if ofClocks(f) {
 		return clockCharts(f)
 	}
 	s := newSheet(f)
 	var out []chart
 	for _, t := range chartTitles(s) {
-		if c := s.chart(t[0], t[1]); c != nil {
+		if c := s.chart(t[0], t[1], styles); c != nil {
 			out = append(out, *c)
 		}
 	}
@@ -67,7 +68,7 @@ func charts(f *result.File) []chart {
 }
 
 // chart returns the plot of a metric, nil if no row has it.
-func (s *sheet) chart(metric, title string) *chart {
+func (s *sheet) chart(metric, title string, styles palette) *chart {
 	c := &chart{metric: metric, title: title, means: means(metric), sized: s.sized, thing: "algorithm"}
 	if s.sized == "entries" {
 		c.thing = "clock"
@@ -84,7 +85,7 @@ func (s *sheet) chart(metric, title string) *chart {
 			if !ok {
 				i = len(c.series)
 				index[l.label] = i
-				c.series = append(c.series, series{label: l.label})
+				c.series = append(c.series, series{label: l.label, style: styles[l.label]})
 			}
 			c.series[i].points = append(c.series[i].points, newDot(r))
 		}
@@ -171,4 +172,24 @@ func joinCounts(nodes []int) string {
 func means(metric string) string {
 	m, _ := measure.Describe(metric)
 	return m.Means
+}
+
+// A palette assigns a style to the label of each configuration, so that it has the same color
+// and marker in every chart of a report.
+type palette map[string]int
+
+func newPalette(files ...Named) palette {
+	p := make(palette)
+	for _, f := range files {
+		if ofClocks(f.File) {
+			continue // their series are operations
+		}
+		for i := range f.File.Rows {
+			name := label(&f.File.Rows[i])
+			if _, ok := p[name]; !ok {
+				p[name] = len(p)
+			}
+		}
+	}
+	return p
 }

@@ -127,7 +127,7 @@ const clockBudget = 10_000
 
 func (s *clockSheet) summary() summary {
 	last := s.sizes[len(s.sizes)-1]
-	return summary{"Summary for " + sizeText(last), nonEmpty(s.slowest(last), s.growth(), s.size(last), s.recommendation())}
+	return summary{title: "Summary for " + sizeText(last), lines: nonEmpty(s.slowest(last), s.growth(), s.size(last), s.recommendation())}
 }
 
 // timings returns the timings of one clock size, slowest first.
@@ -292,7 +292,7 @@ func clockCharts(f *result.File) []chart {
 			if at < 0 || len(l.rows) == 0 {
 				continue
 			}
-			one := series{label: l.name}
+			one := series{label: l.name, style: len(c.series)}
 			for _, n := range s.sizes {
 				if r := l.rows[n]; r != nil {
 					one.points = append(one.points, newDot(r))

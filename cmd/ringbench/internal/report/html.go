@@ -72,8 +72,9 @@ func writeHTML(w io.Writer, files []Named) error {
 	for _, h := range hues() {
 		p.Colors = append(p.Colors, hex(h))
 	}
+	styles := newPalette(files...)
 	for i, f := range files {
-		pf, err := newPageFile(f, i)
+		pf, err := newPageFile(f, i, styles)
 		if err != nil {
 			return err
 		}
@@ -88,7 +89,7 @@ func writeHTML(w io.Writer, files []Named) error {
 	return tmpl.Execute(w, p)
 }
 
-func newPageFile(f Named, i int) (*pageFile, error) {
+func newPageFile(f Named, i int, styles palette) (*pageFile, error) {
 	pf := &pageFile{Name: escape.Terminal(path.Base(f.Name)), Anchor: fmt.Sprintf("result-%d", i+1), Warning: warning(f.File), BestKey: bestKey}
 	m := f.File.Machine
 	commit := ""
@@ -106,7 +107,7 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 	for i := range pf.Facts {
 		pf.Facts[i].Text = escape.Terminal(pf.Facts[i].Text)
 	}
-	for _, c := range charts(f.File) {
+	for _, c := range charts(f.File, styles) {
 		if !c.drawable() {
 			continue
 		}
@@ -117,13 +118,13 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 		pf.Figures = append(pf.Figures, *fig)
 	}
 	all := views(f.File)
+	s := summarize(f.File)
 	if len(all) > 0 {
-		v := all[len(all)-1] // the size that the summary describes
+		v := all[s.view]
 		t := newPageTable(v.caption, v.grid(v.shown(false)))
 		t.Named = true
 		pf.Overview = &t
 	}
-	s := summarize(f.File)
 	pf.Heading, pf.Summary = s.title, s.lines
 	for _, text := range append(legend(all), fullNotes(f.File)...) {
 		pf.Notes = append(pf.Notes, escape.Terminal(text))
@@ -161,8 +162,8 @@ func (c *chart) table() pageTable {
 	for _, n := range c.nodes {
 		t.Head = append(t.Head, Group(n)+" "+c.sized)
 	}
-	for i, s := range c.series {
-		row := pageRow{Mark: glyph(i), Cells: []cell{{Text: s.label}}}
+	for _, s := range c.series {
+		row := pageRow{Mark: glyph(s.style), Cells: []cell{{Text: s.label}}}
 		for _, n := range c.nodes {
 			var cl cell
 			for _, d := range s.points {

@@ -13,6 +13,7 @@ import (
 // are stacked vertically.
 func WritePlot(w io.Writer, format, metric string, files []Named) error {
 	var all []*chart
+	styles := newPalette(files...)
 	for _, f := range files {
 		s := newSheet(f.File)
 		title := metric
@@ -21,7 +22,7 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 				title = t[1]
 			}
 		}
-		c := s.chart(metric, title)
+		c := s.chart(metric, title, styles)
 		if c == nil || !c.drawable() {
 			continue
 		}
@@ -119,19 +120,19 @@ func (c *chart) lines(p *pen, g *chartdraw.Chart) {
 	g.XAxis.GridLines, g.XAxis.GridMajorStyle = x.grid(), grid
 	g.YAxisSecondary.GridLines, g.YAxisSecondary.GridMajorStyle = y.grid(), grid
 	g.Series = []chartdraw.Series{layer(func(box chartdraw.Box) {
-		for i, s := range c.series {
+		for _, s := range c.series {
 			var points []point
 			for _, d := range s.points {
 				at := float64(box.Left + x.Translate(float64(d.nodes)))
 				height := func(value float64) float64 { return float64(box.Bottom) - y.part(value)*float64(box.Height()) }
 				points = append(points, point{at, height(d.value)})
 				if d.high > d.low {
-					p.errorBar(chartdraw.Style{StrokeColor: hue(i), StrokeWidth: 1}, point{at, height(d.low)}, point{at, height(d.high)})
+					p.errorBar(chartdraw.Style{StrokeColor: hue(s.style), StrokeWidth: 1}, point{at, height(d.low)}, point{at, height(d.high)})
 				}
 			}
-			p.line(lineStyle(i), points...)
+			p.line(lineStyle(s.style), points...)
 			for _, at := range points {
-				p.dot(i, at)
+				p.dot(s.style, at)
 			}
 		}
 	})}
@@ -161,8 +162,8 @@ func (c *chart) legend(p *pen, g *chartdraw.Chart, box chartdraw.Box) int {
 		for i, name := range names {
 			y := float64(plot.Top) + (float64(i)+0.5)*step
 			left, right := float64(plot.Right+gap), float64(plot.Right+gap+sign)
-			p.line(lineStyle(i), point{left, y}, point{right, y})
-			p.dot(i, point{(left + right) / 2, y})
+			p.line(lineStyle(c.series[i].style), point{left, y}, point{right, y})
+			p.dot(c.series[i].style, point{(left + right) / 2, y})
 			style := chartdraw.Style{FontStyle: p.font()}
 			chartdraw.Draw.Text(r, name, plot.Right+gap+sign+space, int(y)+p.MeasureText(name).Height()/2, style)
 		}
@@ -189,7 +190,7 @@ func (c *chart) bars(p *pen, g *chartdraw.Chart, wide int) {
 			const half = 0.32
 			upper, lower := at(d.value, half), at(d.value, -half)
 			left := float64(box.Left)
-			p.shape(chartdraw.Style{FillColor: hue(i)}, point{left, lower.y}, lower, upper, point{left, upper.y})
+			p.shape(chartdraw.Style{FillColor: hue(s.style)}, point{left, lower.y}, lower, upper, point{left, upper.y})
 			if d.high > d.low {
 				p.errorBar(chartdraw.Style{StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}, at(d.low, 0), at(d.high, 0))
 			}

@@ -10,7 +10,7 @@ import (
 // CheckPlot returns an error if no file has a metric that can be plotted.
 func CheckPlot(metric string, files []Named) error {
 	for _, f := range files {
-		if c := newSheet(f.File).chart(metric, ""); c != nil && c.drawable() {
+		if c := newSheet(f.File).chart(metric, "", nil); c != nil && c.drawable() {
 			return nil
 		}
 	}
@@ -39,7 +39,7 @@ func plottable(files []Named) []string {
 	for _, f := range files {
 		s := newSheet(f.File)
 		for _, metric := range s.metrics {
-			if !slices.Contains(known, metric) && s.chart(metric, "").drawable() {
+			if !slices.Contains(known, metric) && s.chart(metric, "", nil).drawable() {
 				known = append(known, metric)
 			}
 		}

@@ -130,7 +130,7 @@ func (s *sheet) recommendation(nodes int) string {
 	case choice.rows["lookup"] == nil:
 		return sentence(head, "; speed was not measured")
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.nodes[:slices.Index(s.nodes, nodes)] {
 		if other, _ := s.choose(n); other != nil && other.label != choice.label && limit(other) == "" {
 			smaller := fmt.Sprintf("; at %s, %s", count(n, "node", "nodes"), offer(other))
 			if len(head+smaller) >= lineWidth {

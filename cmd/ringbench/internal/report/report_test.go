@@ -284,3 +284,18 @@ func (f *full) Write(p []byte) (int, error) {
 	}
 	return len(p), nil
 }
+
+func TestAnAlgorithmKeepsItsStyle(t *testing.T) {
+	// Jump has no replicas, and the second file lacks it altogether.
+	all := file(timed("jump", 10, "lookup", 40), timed("rendezvous", 10, "lookup", 50), timed("rendezvous", 10, "top3", 90))
+	page := write(t, "html", all, file(timed("rendezvous", 10, "lookup", 50)))
+	figures := strings.Split(page, "<figure")[1:]
+	if len(figures) != 3 {
+		t.Fatalf("got %d figures, want 3", len(figures))
+	}
+	for i, figure := range figures[1:] {
+		if strings.Contains(figure, "var(--c0)") || !strings.Contains(figure, "var(--c1)") {
+			t.Errorf("figure %d does not draw rendezvous in the second color alone", i+2)
+		}
+	}
+}

@@ -11,10 +11,12 @@ import (
 )
 
 // A summary is a title and at most five lines, of which the last is a
-// recommendation. It describes the largest cluster or clock of a result.
+// recommendation. It describes the largest clock of a result, or the largest cluster
+// whose placements the keys can rank.
 type summary struct {
 	title string
 	lines []string
+	view  int // the index in [views] of the table that it describes
 }
 
 // Words returns the noise warning, if there is one, and the summary of a result.
@@ -31,11 +33,56 @@ func summarize(f *result.File) summary {
 		return newClockSheet(f).summary()
 	}
 	s := newSheet(f)
-	nodes := s.nodes[len(s.nodes)-1]
+	at := s.rankable()
+	nodes := s.nodes[at]
+	title := "Summary for " + count(nodes, "node", "nodes")
+	if at+1 < len(s.nodes) {
+		title += fmt.Sprintf(" (%s nodes need more keys)", Group(s.nodes[at+1]))
+	}
 	return summary{
-		title: "Summary for " + count(nodes, "node", "nodes"),
+		title: title,
+		view:  at,
 		lines: nonEmpty(s.fastest(nodes), s.evenest(nodes), s.crowding(nodes), s.limits(nodes), s.recommendation(nodes)),
 	}
+}
+
+// rankable returns the index of the largest cluster size that has enough keys, or of the largest
+// if none has.
+func (s *sheet) rankable() int {
+	for i, nodes := range slices.Backward(s.nodes) {
+		if !s.tooFewKeys(nodes) {
+			return i
+		}
+	}
+	return len(s.nodes) - 1
+}
+
+// notableChance is the peak load by chance alone that hides the differences between placements.
+const notableChance = 1.1
+
+// tooFewKeys reports whether the keys cannot rank the peak loads: visibly different values tie
+// for first place, and either all do, or chance has a notable part in them.
+func (s *sheet) tooFewKeys(nodes int) bool {
+	lines, tied := ranked(s.lines[nodes], "peak")
+	if tied < 2 {
+		return false
+	}
+	lowest, lastTied := lines[0].rows["peak"], lines[tied-1].rows["peak"]
+	if lastTied.Value-lowest.Value <= 0.02 {
+		return false
+	}
+	return tied == len(lines) || chancePeak(lowest) > notableChance
+}
+
+// chancePeak returns the expected peak load of a perfectly even placement on the keys of r, or 1
+// if their number is unknown.
+func chancePeak(r *result.Row) float64 {
+	each := r.Detail["effective"] / float64(r.Nodes)
+	if each <= 0 {
+		return 1
+	}
+	// The expected maximum of n normal deviates is about sqrt(2 ln n).
+	return 1 + math.Sqrt(2*math.Log(float64(r.Nodes))/each)
 }
 
 func nonEmpty(lines ...string) []string {
@@ -121,15 +168,11 @@ func (s *sheet) evenest(nodes int) string {
 		}
 		return sentence(head, fmt.Sprintf("; the hottest key alone is %.2fx", hottest), " the fair share")
 	}
-	// The expected maximum of n normal deviates is about sqrt(2 ln n).
 	chance := ""
-	if each := r.Detail["effective"] / float64(nodes); each > 0 && nodes > 1 {
-		if peak := 1 + math.Sqrt(2*math.Log(float64(nodes))/each); peak > 1.1 {
-			chance = fmt.Sprintf("; chance alone gives %.2fx", peak)
-		}
+	if peak := chancePeak(r); peak > notableChance {
+		chance = fmt.Sprintf("; chance alone gives %.2fx", peak)
 	}
-	// A tie with a visibly different value means that the keys are too few to decide.
-	if lines[tied-1].rows["peak"].Value-r.Value > 0.02 {
+	if s.tooFewKeys(nodes) {
 		return sentence(fmt.Sprintf("Lowest peak load: %s at %.2fx (tied); too few keys to rank", lines[0].label, r.Value), chance)
 	}
 	if tied > 1 {

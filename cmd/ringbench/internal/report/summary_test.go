@@ -139,3 +139,22 @@ func TestClockSummary(t *testing.T) {
 		{"busy", with(sampleClocks(), busy), "Warning: 8 of 8 timings"},
 	})
 }
+
+func TestSummaryDescribesTheLargestSizeThatTheKeysCanRank(t *testing.T) {
+	onKeys := func(keys float64) *result.File {
+		f := run(measured("ring", 10, 20, 1.2), measured("rendezvous", 10, 40, 1.01),
+			measured("ring", 50, 20, 1.25), measured("rendezvous", 50, 80, 1.05),
+			measured("ring", 2000, 20, 1.5), measured("rendezvous", 2000, 900, 1.4))
+		return with(f, func(r *result.Row) { r.Detail = map[string]float64{"effective": keys} })
+	}
+	checkSummaries(t, []summaryCase{
+		{"every size", onKeys(1e8), "Summary for 2,000 nodes\n"},
+		{"all but the largest", onKeys(1e5), "Summary for 50 nodes (2,000 nodes need more keys)\n"},
+		{"only the smallest", onKeys(5000), "Summary for 10 nodes (50 nodes need more keys)\n"},
+		{"no size", onKeys(100), "too few keys to rank"},
+	})
+	overview, _, _ := strings.Cut(write(t, "html", onKeys(1e5)), "</table>")
+	if !strings.Contains(overview, "80.0 ns") || strings.Contains(overview, "900 ns") {
+		t.Errorf("the first table is not that of 50 nodes:\n%s", overview)
+	}
+}
