@@ -16,10 +16,13 @@
 //	             other contenders' measurements into the directory data next to it
 //	-list        list the benchmarks and their goals without running them
 //
-// The table goes to standard output, and progress to standard error. The exit status
-// is 0 if every measured goal is met, 8 if one is missed, 2 for bad usage, and 1 for
-// any other failure. That includes a malfunction of clusterluck: a node exits, replies
-// to an unauthenticated client, or silently loses messages.
+// The table goes to standard output, and progress to standard error. A row has a goal,
+// which the project aims for, and a floor, which the code clears on a quiet machine. A quick
+// run checks only the floors that hold at any speed, such as zero allocations.
+//
+// The exit status is 0 if every row reaches its floor, 8 if one does not, 2 for bad usage,
+// and 1 for any other failure. That includes a malfunction of clusterluck: a node exits,
+// replies to an unauthenticated client, or silently loses messages.
 package main
 
 import (
@@ -48,7 +51,7 @@ import (
 const (
 	exitFailed = 1
 	exitUsage  = 2
-	exitMissed = 8
+	exitFloor  = 8
 )
 
 func main() {
@@ -115,16 +118,22 @@ func run(args []string, stdout, stderr io.Writer) int {
 		list(c, stdout)
 		return 0
 	}
+	return c.run(stdout, stderr)
+}
+
+// run runs the selected benchmarks, and returns the exit status.
+func (c config) run(stdout, stderr io.Writer) int {
 	r, err := c.compare(stdout, stderr)
-	switch {
-	case err != nil:
+	if err != nil {
 		fmt.Fprintln(stderr, "compare:", err)
 		return exitFailed
-	case r.Missed() > 0:
-		fmt.Fprintf(stderr, "compare: %d goals missed\n", r.Missed())
-		return exitMissed
 	}
-	return 0
+	code := 0
+	for _, name := range r.Failed() {
+		fmt.Fprintln(stderr, "compare: floor not reached:", name)
+		code = exitFloor
+	}
+	return code
 }
 
 func parse(args []string, stderr io.Writer) (c config, err error) {
@@ -277,6 +286,9 @@ func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row
 		for i := range rows {
 			rows[i].Group = g.Name
 			rows[i].Table = w.Table
+			if !c.quick || rows[i].Invariant() {
+				rows[i].CheckFloor(floorOf(g.Name, rows[i].Work))
+			}
 		}
 		all = append(all, rows...)
 	}

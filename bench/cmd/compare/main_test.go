@@ -129,7 +129,8 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"ring.variants: Rendezvous, 10 nodes: alternative/ours >= 1.2x\n",
 		"ring.variants: batch of 256, per key, 10,000 nodes: alternative/ours >= 2.8x\n",
 		"ring: Maglev, 100 nodes: none\n",
-		"ring.variants: 3 replicas in 3 zones, 100 nodes: ours/AppendOwners <= 2x\n",
+		"ring.variants: 3 replicas in 3 zones, 100 nodes: ours/AppendOwners <= 2x, and 2x if balanced\n",
+		"ring.variants: 5 replicas in 3 zones, 100 nodes: ours/AppendOwners <= 2x, and 2.4x if balanced\n",
 		"clock: clone and one write, 1000 entries, over the lower bound: ours/lower bound <= 7x\n",
 		"clock: compare, one more actor, the same pair, 10 entries: alternative/ours >= 1.6x\n",
 		"clock: compare, one more actor, changing pairs, 100 entries: alternative/ours >= 1x\n",
@@ -201,8 +202,8 @@ func TestExitStatusMatchesTheRows(t *testing.T) {
 		if row.Group != "ring" || row.Ours == nil || *row.Ours <= 0 {
 			t.Errorf("row %+v has no value of ours", row)
 		}
-		if row.Status == "missed" {
-			want = exitMissed
+		if row.Status == "failed" {
+			want = exitFloor
 		}
 	}
 	if len(r.Rows) != 3 || len(r.Rows[0].Peers) < 15 {

@@ -366,8 +366,7 @@ func (s *setup) row(work, unit string, goal float64, results results) report.Row
 	r.SetOurs(results[s.ours])
 	r.Rival, r.RivalValue = best.Name, report.Num(best.Median())
 	if r.SetRatio("ours/alternative", results[s.ours].Ratio(best)); goal > 0 {
-		r.Goal = atLeast(goal)
-		r.Judge(float64(r.Ratio) >= goal)
+		r.Check(report.MinRatio(r.RatioOf, goal), r.Ratio)
 	}
 	return r
 }

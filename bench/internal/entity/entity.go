@@ -72,7 +72,7 @@ func ratioRow(work, unit string, limit float64, ours, base measure.Series) repor
 	r := report.NewRow(work, unit)
 	r.Add("ours", "", ours)
 	r.Add("lower bound", "", base)
-	r.SetFloor(base)
+	r.SetLowerBound(base)
 	r.AtMost(limit, base.Name, ours, base)
 	return r
 }

@@ -2,8 +2,6 @@ package entity
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
@@ -53,17 +51,15 @@ const (
 	maxValue
 )
 
-// describe returns the text of g, which is empty if g is unbounded.
-func (g goal) describe(rival string) string {
+// target returns the target of a goal that is not unbounded.
+func (g goal) target(rival string) report.Target {
 	switch g.bound {
 	case minRatio:
-		return fmt.Sprintf("ours/%s >= %gx", rival, g.limit)
+		return report.MinRatio("ours/"+rival, g.limit)
 	case maxRatio:
-		return fmt.Sprintf("ours/%s <= %gx", rival, g.limit)
-	case maxValue:
-		return strings.TrimSpace(fmt.Sprintf("ours <= %g %s", g.limit, g.metric.unit))
+		return report.MaxRatio("ours/"+rival, g.limit)
 	}
-	return ""
+	return report.MaxValue(g.limit, g.metric.unit)
 }
 
 // row checks a goal against the outcomes of all rounds. Without outcomes of ours, the goal is missed.
@@ -75,15 +71,11 @@ func (t trial) row(g goal, ours, theirs []outcome) report.Row {
 	r.SetOurs(own)
 	r.Rival, r.RivalValue = t.rival, r.Peers[1].Value
 	r.SetRatio("ours/"+t.rival, own.Ratio(rival))
-	r.Goal = g.describe(t.rival)
-	// A missing number is NaN, which fails every comparison.
-	switch limit := report.Num(g.limit); g.bound {
-	case minRatio:
-		r.Judge(r.Ratio >= limit)
-	case maxRatio:
-		r.Judge(r.Ratio <= limit)
+	switch g.bound {
+	case minRatio, maxRatio:
+		r.Check(g.target(t.rival), r.Ratio)
 	case maxValue:
-		r.Judge(r.Ours <= limit)
+		r.Check(g.target(t.rival), r.Ours)
 	}
 	return r
 }
@@ -100,7 +92,7 @@ func (d *durable) trialWork(t trial) report.Work {
 	var goals []string
 	for _, g := range t.goals {
 		if g.bound != unbounded {
-			goals = append(goals, g.metric.name+": "+g.describe(t.rival))
+			goals = append(goals, g.metric.name+": "+g.target(t.rival).String())
 		}
 	}
 	return d.work(t.name, func() ([]report.Row, error) { return d.runTrial(t) }, goals...)

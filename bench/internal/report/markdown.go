@@ -78,7 +78,7 @@ func (r Report) rowsOf(table string) []Row {
 const caveats = `Caveats:
 
 - Single-goroutine work is measured in CPU time. Work in several goroutines, or with a concurrent writer, is measured in wall time.
-- The garbage collector is off during a sample, which favors contenders that allocate.
+- The garbage collector is off during a sample. Contenders that allocate pay for fresh pages instead, which can cost more or less.
 - Unless a row names its counterpart, that is the comparable library or baseline with the lowest median. Contenders of kind "other"
   solve a different problem, and are not comparable.
 `

@@ -3,7 +3,6 @@ package report
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"strings"
 
@@ -63,6 +62,8 @@ const (
 	MetInPart Status = "met in part"
 	// Missed is the status of a row that does not reach its goal.
 	Missed Status = "missed"
+	// Failed is the status of a row that does not reach its floor either.
+	Failed Status = "failed"
 	// Shown is the status of a row without a goal.
 	Shown Status = "shown"
 	// Skipped is the status of a row that could not be measured.
@@ -100,16 +101,20 @@ type Row struct {
 	Base      string `json:"base,omitempty"`
 	BaseValue Num    `json:"base_value"`
 	// Ratio is the median of the per-round ratios that RatioOf names. RatioLow and RatioHigh are their extremes.
-	RatioOf   string `json:"ratio_of,omitempty"`
-	Ratio     Num    `json:"ratio"`
-	RatioLow  Num    `json:"ratio_low"`
-	RatioHigh Num    `json:"ratio_high"`
-	Ratios    []Num  `json:"ratios,omitempty"` // by round
-	Floor     Num    `json:"floor"`
-	Goal      string `json:"goal,omitempty"`
-	Status    Status `json:"status"`
-	partial   bool   // an alternative that the goal considers could not be measured
-	Note      string `json:"note,omitempty"`
+	RatioOf    string `json:"ratio_of,omitempty"`
+	Ratio      Num    `json:"ratio"`
+	RatioLow   Num    `json:"ratio_low"`
+	RatioHigh  Num    `json:"ratio_high"`
+	Ratios     []Num  `json:"ratios,omitempty"` // by round
+	LowerBound Num    `json:"floor"`
+	// Goal describes the result that the project aims for, and Floor the worst one that does not fail the run.
+	Goal    string  `json:"goal,omitempty"`
+	Floor   string  `json:"required,omitempty"`
+	target  *Target // the goal, unless it is a plain condition
+	checked float64 // the value that target applies to
+	Status  Status  `json:"status"`
+	partial bool    // an alternative that the goal considers could not be measured
+	Note    string  `json:"note,omitempty"`
 	// Peers is every contender's value, ours included.
 	Peers []Value `json:"peers,omitempty"`
 }
@@ -128,7 +133,7 @@ type Value struct {
 func NewRow(work, unit string) Row {
 	return Row{
 		Work: work, Unit: unit, Status: Shown, RivalValue: None(), BaseValue: None(), Ours: None(),
-		Ratio: None(), RatioLow: None(), RatioHigh: None(), Floor: None(),
+		Ratio: None(), RatioLow: None(), RatioHigh: None(), LowerBound: None(),
 	}
 }
 
@@ -148,8 +153,8 @@ func unit(name string) float64 {
 // SetOurs sets our value from a series of nanoseconds.
 func (r *Row) SetOurs(s measure.Series) { r.Ours = Num(s.Median() / unit(r.Unit)) }
 
-// SetFloor sets the lower bound from a series of nanoseconds.
-func (r *Row) SetFloor(s measure.Series) { r.Floor = Num(s.Median() / unit(r.Unit)) }
+// SetLowerBound sets the lower bound from a series of nanoseconds.
+func (r *Row) SetLowerBound(s measure.Series) { r.LowerBound = Num(s.Median() / unit(r.Unit)) }
 
 // SetRatio sets the ratio from a series with a ratio for each round.
 func (r *Row) SetRatio(of string, s measure.Series) {
@@ -186,7 +191,7 @@ func Speedup(times float64) string {
 	if times == 0 {
 		return NoGoal
 	}
-	return fmt.Sprintf("alternative/ours >= %gx", times)
+	return MinRatio("alternative/ours", times).String()
 }
 
 // Against compares ours with the fastest alternative, which must take at least times
@@ -205,33 +210,31 @@ func (r *Row) Against(times float64, ours measure.Series, rivals []measure.Serie
 	r.Rival, r.RivalValue = best.Name, Num(best.Median()/unit(r.Unit))
 	r.SetRatio("alternative/ours", best.Ratio(ours))
 	if times > 0 {
-		r.Judge(float64(r.Ratio) >= times)
+		r.Check(MinRatio(r.RatioOf, times), r.Ratio)
 	}
 }
 
 // AtMost sets and checks the goal that ours/base is at most times. The row is skipped if either series is empty.
 func (r *Row) AtMost(times float64, name string, ours, base measure.Series) {
 	r.SetOurs(ours)
-	r.Goal = fmt.Sprintf("ours/%s <= %gx", name, times)
+	goal := MaxRatio("ours/"+name, times)
+	r.Goal = goal.String()
 	if len(ours.Samples) == 0 || len(base.Samples) == 0 {
 		r.Status = Skipped
 		return
 	}
 	r.RelativeTo(name, ours, base)
-	r.Judge(float64(r.Ratio) <= times)
+	r.Check(goal, r.Ratio)
 }
 
 // Below sets and checks the goal that ours is at most limit.
 func (r *Row) Below(limit, ours float64) {
 	r.Ours = Num(ours)
-	r.Goal = fmt.Sprintf("ours <= %g", limit)
-	if r.Unit != "" {
-		r.Goal += " " + r.Unit
-	}
-	r.Judge(ours <= limit)
+	r.Check(MaxValue(limit, r.Unit), r.Ours)
 }
 
-// Judge sets the row's status according to whether its goal is met.
+// Judge sets the row's status according to whether its goal is met. Called directly, it suits a
+// condition that must always hold; for a measurement, use [Row.Check].
 func (r *Row) Judge(ok bool) {
 	switch {
 	case !ok:

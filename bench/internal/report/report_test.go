@@ -103,9 +103,6 @@ func TestTextNamesEveryRow(t *testing.T) {
 			t.Errorf("text lacks %q:\n%s", want, b.String())
 		}
 	}
-	if n := sample().Missed(); n != 1 {
-		t.Errorf("%d goals missed, want 1", n)
-	}
 }
 
 // JSON has no NaN: a missing number must be null, or the whole report is lost.

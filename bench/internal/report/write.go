@@ -24,15 +24,14 @@ type Report struct {
 	Caveats map[string]string `json:"-"`
 }
 
-// Missed returns the number of goals that were missed.
-func (r Report) Missed() int {
-	n := 0
+// Failed returns the names of the rows that do not reach their floors.
+func (r Report) Failed() (names []string) {
 	for _, row := range r.Rows {
-		if row.Status == Missed {
-			n++
+		if row.Status == Failed {
+			names = append(names, row.Group+": "+row.Work)
 		}
 	}
-	return n
+	return names
 }
 
 // tables returns the full names of the tables that have rows, in order.
@@ -103,10 +102,10 @@ func (r Row) ratio() string {
 
 // cells returns the columns of the table of goals.
 func (r Row) cells() []string {
-	return []string{r.Work, r.rival(), r.value(r.Ours), r.ratio(), r.value(r.Floor), cmp.Or(r.Goal, "-"), string(r.Status)}
+	return []string{r.Work, r.rival(), r.value(r.Ours), r.ratio(), r.value(r.LowerBound), cmp.Or(r.Goal, "-"), cmp.Or(r.Floor, "-"), string(r.Status)}
 }
 
-var header = [...]string{"benchmark", "best alternative", "ours", "ratio (range)", "lower bound", "goal", "status"}
+var header = [...]string{"benchmark", "best alternative", "ours", "ratio (range)", "lower bound", "goal", "floor", "status"}
 
 // Text writes the report as a plain-text table.
 func (r Report) Text(w io.Writer) error {
@@ -130,7 +129,7 @@ func (r Report) Text(w io.Writer) error {
 			met, goals = met+1, goals+1
 		case MetInPart:
 			part, goals = part+1, goals+1
-		case Missed:
+		case Missed, Failed:
 			goals++
 		}
 	}

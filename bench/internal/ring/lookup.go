@@ -32,11 +32,11 @@ func (b *bench) owner(n int, times, floorTimes float64) report.Work {
 			{Name: "hashring", Run: f.ours().Owners},
 			{Name: "lower bound", Run: measure.NewFloor(hot).Owners},
 		})
-		row.SetFloor(both[1])
+		row.SetLowerBound(both[1])
 		over := report.NewRow(name+", over the lower bound", "ns")
 		over.Add("ours", "", both[0])
 		over.Add("lower bound", fmt.Sprintf("xxh3 of the key and one load from %d KiB", hot>>10), both[1])
-		over.SetFloor(both[1])
+		over.SetLowerBound(both[1])
 		over.AtMost(floorTimes, "lower bound", both[0], both[1])
 		return []report.Row{row, over}, nil
 	}

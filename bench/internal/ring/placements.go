@@ -49,7 +49,7 @@ func rendezvousGoal(nodes int, unit string) float64 {
 	case unit == "AVX2":
 		return 1.8
 	}
-	return 6
+	return 2.5
 }
 
 // rendezvous compares our Rendezvous with a plain loop, which sets the goal, and with

@@ -32,7 +32,7 @@ func works(env report.Env) []report.Work {
 	ws := []report.Work{
 		b.owner(10, 4, 1.7), b.top(10, 6), b.batch(10, 1), b.maglev(10), b.rendezvous(10),
 		b.owner(100, 7, 1.8), b.top(100, 6), b.batch(100, 1), b.maglev(100), b.rendezvous(100),
-		b.zones(100, 3, 2), b.zones(100, 5, 0),
+		b.zones(100, 3, 2, 2), b.zones(100, 5, 2, 2.4),
 		b.partitionLookup(2), b.partitionBuild(1), b.parallel(6), b.writer(), b.bounded(),
 		b.owner(1000, 12, 2.3), b.stale(), b.top(1000, 10), b.batch(1000, 1),
 		b.maglev(1000), b.rendezvous(1000), b.allocations(), b.memory(), b.decode(), b.balance(),

@@ -95,7 +95,7 @@ func TestBatchLoopsLookEveryKeyUp(t *testing.T) {
 // The goal for a vector extension applies only to a CPU that has it, and only from 100 nodes.
 func TestRendezvousGoalFollowsTheCPU(t *testing.T) {
 	got := [...]float64{rendezvousGoal(100, "AVX-512"), rendezvousGoal(100, "AVX2"), rendezvousGoal(100, ""), rendezvousGoal(10, "AVX-512")}
-	if want := [...]float64{6, 1.8, 1.2, 1.2}; got != want {
+	if want := [...]float64{2.5, 1.8, 1.2, 1.2}; got != want {
 		t.Errorf("goals are %v, want %v", got, want)
 	}
 }

@@ -12,8 +12,9 @@ import (
 const zoneCount = 3
 
 // zones compares the lookups that spread replicas over three zones with AppendOwners on
-// the same ring. A lookup may take at most times as long; 0 means no goal.
-func (b *bench) zones(n, replicas int, times float64) report.Work {
+// the same ring. The goals are that AppendZoneOwners takes at most zoneTimes as long, and
+// AppendBalancedOwners at most balancedTimes.
+func (b *bench) zones(n, replicas int, zoneTimes, balancedTimes float64) report.Work {
 	name := fmt.Sprintf("%d replicas in %d zones, %s nodes", replicas, zoneCount, size(n))
 	run := func() ([]report.Row, error) {
 		s, err := zoned(n)
@@ -23,23 +24,17 @@ func (b *bench) zones(n, replicas int, times float64) report.Work {
 		all := measure.Lookups(b.lookups(), b.keys(), zoneContenders(s, replicas))
 		plain := all[0]
 		var rows []report.Row
-		for _, spread := range all[1:] {
+		for i, times := range []float64{zoneTimes, balancedTimes} {
+			spread := all[1+i]
 			row := report.NewRow(name+", "+spread.Name, "ns")
 			row.Add("ours", "", spread)
 			row.Add("ours", "", plain)
-			row.SetOurs(spread)
-			row.RelativeTo(plain.Name, spread, plain)
-			if times > 0 {
-				row.AtMost(times, plain.Name, spread, plain)
-			}
+			row.AtMost(times, plain.Name, spread, plain)
 			rows = append(rows, row)
 		}
 		return rows, nil
 	}
-	goal := report.NoGoal
-	if times > 0 {
-		goal = fmt.Sprintf("ours/AppendOwners <= %gx", times)
-	}
+	goal := fmt.Sprintf("ours/AppendOwners <= %gx, and %gx if balanced", zoneTimes, balancedTimes)
 	return report.Work{Name: name, Run: run, Goals: []string{goal}, Table: variantsTable}
 }
 

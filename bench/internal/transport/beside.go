@@ -58,17 +58,17 @@ func (b *bench) beside() report.Work {
 	goals := []string{
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver)),
 		"throughput: " + fmt.Sprintf(fasterGoal, 1.0),
-		"slowest round: " + slowestGoal,
+		"slowest round: " + slowestGoal.String(),
 	}
 	return report.Work{Name: name, Run: run, Goals: goals}
 }
 
-var slowestGoal = fmt.Sprintf("ours >= %d MB/s", besideRate)
+var slowestGoal = report.MinRate(besideRate, "MB/s")
 
 // slowestRound checks the throughput of the slowest round, which shows whether the pacer is steady.
 func slowestRound(rates measure.Series) report.Row {
 	r := report.NewRow("throughput of that transfer, slowest round", "MB/s")
-	r.Ours, r.Goal = report.Num(rates.Low()), slowestGoal
-	r.Judge(rates.Low() >= besideRate)
+	r.Ours = report.Num(rates.Low())
+	r.Check(slowestGoal, r.Ours)
 	return r
 }

@@ -31,7 +31,7 @@ func (b *bench) latency() report.Work {
 		}
 		p50 := fill(name+", p50", "us", results, 0, floorName, latencyGoal.counts)
 		over := &table{row: report.NewRow(name+", p50, over the lower bound", "us")}
-		over.row.SetFloor(p50.floor)
+		over.row.SetLowerBound(p50.floor)
 		over.row.AtMost(floorTimes, "lower bound", p50.ours, p50.floor)
 		p99 := fill(name+", p99", "us", results, 1, floorName, latencyGoal.counts)
 		return append(b.judge(p50, latencyGoal, (*table).sooner), b.finishRow(over), b.finishRow(p99)), nil

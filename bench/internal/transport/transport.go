@@ -178,7 +178,7 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 		t.row.SetOurs(t.ours)
 	}
 	if len(t.floor.Samples) > 0 {
-		t.row.SetFloor(t.floor)
+		t.row.SetLowerBound(t.floor)
 	}
 	t.row.Without(out, "failed or not installed")
 	return t
@@ -196,7 +196,7 @@ func (t *table) faster(times float64) {
 	}
 	t.row.Rival, t.row.RivalValue = best.Name, report.Num(best.Median())
 	t.row.SetRatio("ours/alternative", t.ours.Ratio(best))
-	t.row.Judge(float64(t.row.Ratio) >= times)
+	t.row.Check(report.MinRatio(t.row.RatioOf, times), t.row.Ratio)
 	if best, ok := highest(t.encrypted()); ok {
 		t.note(erlangPlain, best)
 	}

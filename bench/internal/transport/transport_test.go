@@ -91,7 +91,7 @@ func TestRatesAreJudgedAgainstTheFastest(t *testing.T) {
 	}
 	all := fill("work", "k/s", results, 0, floorName, rivals)
 	all.faster(2.5)
-	if r := all.row; r.Rival != "drpc" || r.RivalValue != 20 || r.Ratio != 2.25 || r.RatioLow != 1.5 || r.RatioHigh != 3 || r.Status != report.Missed || r.Floor != 90 {
+	if r := all.row; r.Rival != "drpc" || r.RivalValue != 20 || r.Ratio != 2.25 || r.RatioLow != 1.5 || r.RatioHigh != 3 || r.Status != report.Missed || r.LowerBound != 90 {
 		t.Errorf("row is %+v, want 2.25x (1.5-3) of drpc, missed", r)
 	}
 	some := fill("work", "k/s", results, 0, floorName, named("nats"))

@@ -2,11 +2,11 @@ package clock
 
 import "github.com/clusterluck/clusterluck/vectorclock"
 
-// floorCalls is the lower bound for a clone and a write. It has the clone of
+// boundCalls is the lower bound for a clone and a write. It has the clone of
 // [oursCalls], but calls an empty function instead of Increment.
-type floorCalls struct{ oursCalls }
+type boundCalls struct{ oursCalls }
 
-func (*floorCalls) increment(c vectorclock.Clock, a actor, now int64) vectorclock.Clock {
+func (*boundCalls) increment(c vectorclock.Clock, a actor, now int64) vectorclock.Clock {
 	if _, err := emptyIncrement(&c, a.name, now); err != nil {
 		panic(err)
 	}

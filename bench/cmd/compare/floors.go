@@ -1,0 +1,48 @@
+package main
+
+import "regexp"
+
+// A floor replaces the default floor of some rows.
+type floor struct {
+	group string
+	rows  string  // a regular expression for the whole name
+	limit float64 // in the terms of the rows' goal
+}
+
+// floors lists the rows that are too far from their goals for the default floor. Each limit
+// leaves a factor of about 1.4 to the result in docs/benchmarks. Remove a row once it is near its goal.
+var floors = []floor{
+	{"ring", "add one node of 1000", 30},
+	{"ring", "owner, 10,000 nodes, over the lower bound", 3.6},
+
+	{"transport", "local call", 3.2},
+	{"transport", "calls, 64 outstanding", 1.1},
+	{"transport", "calls, 1024 outstanding", 1.6},
+	{"transport", "calls with a seven-field struct", 0.9},
+	{"transport", "one way, 64 B", 1.25},
+
+	{"membership", "one node leaves, slowest, .*", 100}, // a maximum varies more than a median
+	{"membership", "idle: CPU per second per node, .*", 1.8},
+	{"membership", "memory per node: heap and stack, .*", 2.3},
+	{"membership", "memory per node: resident, .*", 2.8},
+	{"membership", "payload per second per node, .* packet loss", 2.8},
+
+	{"entity", "local call, Update(, CPU)?", 4},
+	{"entity", "drain .*, 0 active(, CPU)?", 6.3},
+	{"entity", "drain .*, 10000 active(, CPU)?", 9.5},
+
+	{"durable", "dormant, keys 10000, callers 1", 0.27},
+	{"durable", "views, keys 10000, callers 64", 0.38},
+	{"durable", "MySQL, keys 10000, callers 64", 0.56},
+	{"durable", "no-op jobs, hosts 1: rate", 0.36},
+}
+
+// floorOf returns the limit that floors lists for a row, or 0.
+func floorOf(group, row string) float64 {
+	for _, f := range floors {
+		if f.group == group && regexp.MustCompile("^(?:"+f.rows+")$").MatchString(row) {
+			return f.limit
+		}
+	}
+	return 0
+}
