@@ -44,6 +44,22 @@ func undialableMembers(members []membership.Member, hosts map[string]Host) map[s
 	return undialable
 }
 
+// mayHaveLostRelay reports whether neither the local node nor a member that is down can be dialed. Two such members
+// declare each other down when their last relay stops, although both keep running.
+func mayHaveLostRelay(members []membership.Member, self string) bool {
+	var local, down bool
+	for _, m := range members {
+		switch {
+		case m.Meta[hostmeta.DialableKey] != hostmeta.Undialable:
+		case m.ID == self:
+			local = true
+		case m.Status == membership.StatusDown:
+			down = true
+		}
+	}
+	return local && down
+}
+
 // keyHolders returns the hosts that take keys: those that can be dialed, or all if there is no such host.
 // It may modify hosts.
 func keyHolders(hosts []hashring.Node, undialable map[string]bool) []hashring.Node {
