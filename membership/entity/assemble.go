@@ -51,6 +51,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox
 	h.scheduler = parts.scheduler
+	h.pause.Recalled = h.scheduler.Recall
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
 		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Records: h.scheduler, Profile: h.profile,

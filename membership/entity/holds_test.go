@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -19,16 +20,23 @@ import (
 
 // withSeparated runs test on the hosts n1 to n3, which share only their store. A statement takes 2 ms.
 func withSeparated(t *testing.T, test func(*testing.T, *bank)) {
-	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+	withSeparatedKind(t, entity.Kind[account]{}, test)
+}
+
+func withSeparatedKind(t *testing.T, k entity.Kind[account], test func(*testing.T, *bank)) {
+	withPaths(t, 1, k, func(t *testing.T, b *bank, s *faultyStore) {
 		b.kind.Store = s
-		b.start(b.Add("n2"))
-		b.start(b.Add("n3"))
+		b.hosts["n1"].Close() // a host learns at its start that it is a replica
+		b.Add("n2")
+		b.Add("n3")
 		var replicas []membership.Replica
 		for _, node := range b.Nodes() {
 			replicas = append(replicas, membership.Replica{ID: node.ID(), Addr: node.Addr(), Kinds: []string{"account"}, Unreachable: true})
 		}
 		for _, node := range b.Nodes() {
 			node.ReportReplicas(replicas)
+			synctest.Wait()
+			b.start(node)
 		}
 		s.latency.Store(int64(2 * time.Millisecond))
 		elapse(time.Second)
@@ -126,6 +134,77 @@ func TestSeparatedReplicaRunsNoMessageOnAStaleState(t *testing.T) {
 			elapse(3 * time.Second)
 		}
 		j.wantFirstAttempts(t, jobs)
+	})
+}
+
+// The update takes longer than the key rests between two jobs.
+func TestSlowUpdateDoesNotStarveBehindASeparatedBacklog(t *testing.T) {
+	const jobs = 60
+	withSeparated(t, func(t *testing.T, b *bank) {
+		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
+		var j journal
+		b.onDeposit.Store(j.hook(time.Second, nil))
+		b.scripts.Store(script("slow"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			tx.State.Balance++
+			elapse(2 * time.Second)
+			return nil, nil
+		})
+		b.enqueueEach(jobs, "k")
+		for _, node := range slices.Repeat(b.Nodes(), 3) {
+			elapse(700 * time.Millisecond)
+			_, err := runScript.Call(b.within(15*time.Second), node, "k", "slow")
+			b.succeed(err)
+		}
+		elapse(2 * jobs * time.Second)
+		j.wantFirstAttempts(t, jobs)
+	})
+}
+
+func TestRowThatWaitsForTheRateHoldsNoKey(t *testing.T) {
+	withSeparatedKind(t, entity.Kind[account]{MaxRate: 0.1}, func(t *testing.T, b *bank) {
+		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		b.enqueueEach(20, "k")
+		b.updateThroughAll("k", 80, time.Second)
+		j.wantFirstAttempts(t, 9) // each replica starts one at once, and then every 30 s
+	})
+}
+
+func TestSeparatedReplicasUseTheirWholeRate(t *testing.T) {
+	for _, rate := range []int{2, 10, 30} {
+		withSeparatedKind(t, entity.Kind[account]{MaxRate: float64(rate)}, func(t *testing.T, b *bank) {
+			var j journal
+			b.onDeposit.Store(j.hook(time.Second, nil))
+			for i := range 12 * rate {
+				b.enqueueEach(1, strconv.Itoa(i))
+			}
+			elapse(10 * time.Second)
+			if n := len(j.all()); n < 9*rate {
+				t.Errorf("got %d runs in 10 s, want about %d", n, 10*rate)
+			}
+			elapse(5 * time.Second)
+		})
+	}
+}
+
+// The quick jobs make each replica lease a reserve, which then waits behind a long job.
+func TestRowThatWaitsForASlotHoldsNoKey(t *testing.T) {
+	withSeparatedKind(t, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
+		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			elapse(10 * time.Millisecond)
+			if tx.Key() != "k" {
+				elapse(25 * time.Second)
+			}
+			return nil
+		}))
+		b.enqueueEach(300, "k")
+		elapse(time.Second)
+		b.enqueueEach(1, "a", "b", "c", "d", "e", "f")
+		b.updateThroughAll("k", 60, time.Second)
+		elapse(time.Minute)
+		b.queuedRows(0)
 	})
 }
 

@@ -79,7 +79,7 @@ func (s *replicaSchedule) forward(n, keys int) {
 
 func (s *replicaSchedule) touch(n, keys int) {
 	s.callSteadily(n, func(ctx context.Context, node *membership.Cluster, i int) error {
-		_, err := touchChores.Call(ctx, node, fmt.Sprint("k", i%keys), struct{}{})
+		_, err := touchChores.Call(ctx, node, fmt.Sprint("k", i%keys), 0)
 		return err
 	})
 }

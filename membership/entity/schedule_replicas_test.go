@@ -24,10 +24,13 @@ const (
 	replicaChanges = 3 // random changes per schedule, before its rollout
 	maxReplicas    = 4 // except during a rollout
 	quietKeys      = 6 // keys that get only messages and alarms
-	busyKeys       = 3 // keys that also get calls
+	busyKeys       = 4 // keys that also get calls; those of the first are slow
 
 	longestChore = 3 * time.Second
 	choreBacklog = 12 * time.Second // the work that waits for a key at the beginning
+
+	// slowCall is longer than a key rests between the jobs of separated replicas.
+	slowCall = 600 * time.Millisecond
 
 	// A call waits for its key's running handler and for one more, and among separated replicas also for its turn.
 	replicaCallTimeout = 10 * time.Second
@@ -78,11 +81,28 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	reportCounts(t, totals)
 }
 
+// Two replicas that cannot be dialed lose their relay, and declare each other down while both run.
+func TestUndialableReplicasRunEachHandlerOnceWithoutTheirRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newReplicaSchedule(t, 1, "connected")
+		s.join()
+		for _, host := range []string{"h2", "h3"} {
+			s.network.Host(host)
+			s.network.Refuse(host)
+			s.join()
+		}
+		s.enqueue(100, 5, time.Second)
+		s.drain(s.replicas()[0])
+		s.awaitEmptyQueue()
+		s.runs.check(t, make(map[string]int))
+	})
+}
+
 var (
 	doChore      = entity.Method[chore, struct{}]{Kind: "chore", Name: "do"}
-	forwardChore = entity.Method[chore, struct{}]{Kind: "chore", Name: "forward"} // sends doChore
-	planChores   = entity.Method[[]chore, struct{}]{Kind: "chore", Name: "plan"}  // sets an alarm for each
-	touchChores  = entity.Method[struct{}, struct{}]{Kind: "chore", Name: "touch"}
+	forwardChore = entity.Method[chore, struct{}]{Kind: "chore", Name: "forward"}       // sends doChore
+	planChores   = entity.Method[[]chore, struct{}]{Kind: "chore", Name: "plan"}        // sets an alarm for each
+	touchChores  = entity.Method[time.Duration, struct{}]{Kind: "chore", Name: "touch"} // takes the given time
 )
 
 // A chore is the work of a message or an alarm.
@@ -134,6 +154,7 @@ func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSched
 		work:     make(map[string]time.Duration),
 		provider: provider{invoices: make(map[string]int), charges: make(map[int]int)},
 	}
+	s.runs.noOperator = true
 	s.runs.separated = network == "separated" || network == "declared"
 	delay := []time.Duration{time.Millisecond, 10 * time.Millisecond}[s.rand.IntN(2)]
 	s.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay, Cut: s.runs.separated})
@@ -162,7 +183,16 @@ func (s *replicaSchedule) run(replicas int) {
 	ctx, stopLoad := context.WithCancel(s.t.Context())
 	defer stopLoad()
 	s.keepCalling(ctx, 400*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
-		_, err := touchChores.Call(ctx, node, keys[r.IntN(busyKeys)], struct{}{})
+		_, err := touchChores.Call(ctx, node, keys[1+r.IntN(busyKeys-1)], 0)
+		return err
+	})
+	var slowCaller sync.Mutex // among separated replicas, a slow call can keep losing to other calls
+	s.keepCalling(ctx, 4*time.Second, func(ctx context.Context, node *membership.Cluster, _ *rand.Rand) error {
+		if !slowCaller.TryLock() {
+			return nil
+		}
+		defer slowCaller.Unlock()
+		_, err := touchChores.Call(ctx, node, keys[0], slowCall)
 		return err
 	})
 	s.keepCalling(ctx, 600*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
@@ -278,9 +308,9 @@ func (s *replicaSchedule) kind(store entity.Store) entity.Kind[choreList] {
 			tx.State.Planned = chores
 			return struct{}{}, nil
 		}),
-		counted(s.runs, touchChores, func(_ context.Context, tx *choreTx, _ struct{}) (struct{}, error) {
+		counted(s.runs, touchChores, func(ctx context.Context, tx *choreTx, work time.Duration) (struct{}, error) {
 			tx.State.Touches++
-			return struct{}{}, nil
+			return struct{}{}, spend(ctx, work)
 		}),
 		countedAlarm(s.runs, doChore.Kind, nextDue, func(ctx context.Context, tx *choreTx) error {
 			c := tx.State.Planned[0]

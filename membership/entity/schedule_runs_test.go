@@ -38,6 +38,9 @@ type runLedger struct {
 	// separated reports that the hosts cannot reach each other. No key moves then, so no update is a cause.
 	separated bool
 
+	// noOperator reports that a write without a run is no update, but the one that precedes a separated job.
+	noOperator bool
+
 	mu      sync.Mutex
 	keys    map[entityName]*keyHistory
 	periods []*excusedPeriod
@@ -205,7 +208,7 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 	}
 	for i, w := range h.writes {
 		overtakes := w.err == nil && w.host != lost.host && w.at.After(lost.began.Add(-loadTime)) && !w.at.After(again.began)
-		if overtakes && !l.separated && h.isUpdate(i) {
+		if overtakes && !l.separated && l.isUpdate(h, i) {
 			return causeMove
 		}
 	}
@@ -214,7 +217,7 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 
 // isUpdate reports whether the ith write commits anything but messages and alarms. A write without any run
 // is that of an operator, or of a repeated call.
-func (h *keyHistory) isUpdate(i int) bool {
+func (l *runLedger) isUpdate(h *keyHistory, i int) bool {
 	w := h.writes[i]
 	var since time.Time // a run that ends during the host's previous write is committed by this one
 	for _, earlier := range h.writes[:i] {
@@ -232,7 +235,7 @@ func (h *keyHistory) isUpdate(i int) bool {
 		}
 		deliveries++
 	}
-	return deliveries == 0
+	return deliveries == 0 && !l.noOperator
 }
 
 // timeline describes the events of an entity around two runs.

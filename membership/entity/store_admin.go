@@ -50,8 +50,8 @@ func (a StoreAdmin) Get(ctx context.Context, kind, key string) (Snapshot, error)
 }
 
 // Erase is like [Admin.Erase]. A running host cannot commit the state that it still has, but its views may show
-// that state for 2 more seconds. As after [StoreAdmin.Drop], it may start a message that it has already taken, which
-// cannot commit either. The error wraps [ErrIncomplete] if updates of the key overtake the erasure until ctx ends.
+// that state for 2 more seconds. It stops the key's messages as [StoreAdmin.Drop] does.
+// The error wraps [ErrIncomplete] if updates of the key overtake the erasure until ctx ends.
 func (a StoreAdmin) Erase(ctx context.Context, kind, key string) (found bool, err error) {
 	r, err := a.do(ctx, admin.EraseEvent, admin.Request{Kind: kind, Key: []byte(key)})
 	return r.Count > 0, err
@@ -123,8 +123,9 @@ func (a StoreAdmin) RetryAll(ctx context.Context, kind string) (int, error) {
 	return r.Count, err
 }
 
-// Drop is like [Admin.Drop], but a host that has already taken the row may still start its handler, unless
-// the kind is paused. The handler of a message then cannot commit.
+// Drop is like [Admin.Drop]. It can take a second, after which no replica of package service starts the handler.
+// Any other host that has already taken the row may still start it, unless the kind is paused. The handler of a
+// message then cannot commit.
 func (a StoreAdmin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err

@@ -1,9 +1,11 @@
 package entity_test
 
 import (
+	"context"
 	"errors"
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -96,5 +98,50 @@ func TestStoreAdminErasesAKeyOfAStoreWithoutAQueue(t *testing.T) {
 	}
 	if _, err := memory.Swap(ctx, "plain", "k", version, []byte{2}); !errors.Is(err, entity.ErrConflict) {
 		t.Errorf("the write of a stale host got %v, want ErrConflict", err)
+	}
+}
+
+// The replica has taken the message, which waits behind a long call of its key.
+func TestStoreAdminStopsAMessageThatAReplicaHasTaken(t *testing.T) {
+	const kind = "chore"
+	for name, remove := range map[string]func(context.Context, entity.StoreAdmin, entity.Pending) (any, error){
+		"Drop": func(ctx context.Context, a entity.StoreAdmin, row entity.Pending) (any, error) {
+			return a.Drop(ctx, kind, row.ID)
+		},
+		"DropMessages": func(ctx context.Context, a entity.StoreAdmin, row entity.Pending) (any, error) {
+			return a.DropMessages(ctx, kind, row.Key)
+		},
+		"Erase": func(ctx context.Context, a entity.StoreAdmin, row entity.Pending) (any, error) {
+			return a.Erase(ctx, kind, row.Key)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newReplicaSchedule(t, 1, "declared")
+				s.join()
+				ctx, direct := t.Context(), entity.StoreAdmin{Store: s.store}
+				for _, key := range []string{"removed", "kept"} {
+					go doChore.Call(ctx, s.replicas()[0].Node(), key, s.newChore(key, 4*time.Second))
+					elapse(100 * time.Millisecond)
+					if err := doChore.Enqueue(ctx, s.store, key, s.newChore(key, 0)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				elapse(time.Second)
+				row := testenv.Must(direct.Pending(ctx, kind, 1))[0]
+				if row.Key != "removed" || row.Attempts != 1 {
+					t.Fatalf("got the row %+v, want it leased", row)
+				}
+				testenv.Must(remove(ctx, direct, row))
+				s.awaitEmptyQueue()
+				elapse(5 * time.Second)
+
+				counts := make(map[string]int)
+				s.runs.check(t, counts)
+				if n := counts["first-runs"]; n != 1 {
+					t.Errorf("%d messages have started, want only that to the other key", n)
+				}
+			})
+		})
 	}
 }

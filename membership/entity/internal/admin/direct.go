@@ -3,20 +3,14 @@ package admin
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 )
-
-// longestLease exceeds the lease of a host whose store is slow.
-const longestLease = time.Minute
-
-// errLeased reports rows that are deleted, but that a host has taken.
-var errLeased = fmt.Errorf("%w: the rows are deleted, but a host that is out of reach has taken one, and may still start its handler", protocol.ErrIncomplete)
 
 // A Direct answers the requests about one kind from the store alone, through the parts that a [Host] in
 // store mode uses.
@@ -37,9 +31,6 @@ type Direct struct {
 
 	// Replicas counts the registered replicas that host a kind.
 	Replicas func(ctx context.Context, kind string) (int, error)
-
-	// DropsCheckLeases makes a drop fail with ErrIncomplete if a host has taken its row.
-	DropsCheckLeases bool
 }
 
 // Do is like [Client.Do].
@@ -66,8 +57,10 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 		r.Pending, err = d.delayed(ctx, q)
 	case RetryEvent:
 		r.Found, err = d.repair(ctx, q, d.Client.Retry)
-	case DropEvent, DropMessagesEvent:
-		r, err = d.drop(ctx, event, q)
+	case DropEvent:
+		r, err = d.drop(ctx, q)
+	case DropMessagesEvent:
+		r.Count, err = d.dropMessages(ctx, q)
 	case RetryAllEvent:
 		r.Count, err = d.Queue.RetryFailed(ctx)
 	case PauseEvent, ResumeEvent:
@@ -95,49 +88,33 @@ func (d Direct) read(ctx context.Context, q Request) (store.Record, error) {
 	return record, err
 }
 
-// drop deletes one row, or the messages to a key.
-func (d Direct) drop(ctx context.Context, event string, q Request) (r Reply, err error) {
-	var taken []store.Row
-	if d.DropsCheckLeases {
-		if taken, err = d.taken(ctx, q.Kind); err != nil {
-			return r, err
-		}
-	}
-	dropped := func(row store.Row) bool { return row.ID == q.Name }
-	if event == DropEvent {
-		r, err = d.dropRow(ctx, q)
-	} else {
-		dropped = func(row store.Row) bool { return row.Key == string(q.Key) && !row.IsAlarm() }
-		r.Count, err = d.Client.DropMessages(ctx, q.Kind, string(q.Key))
-	}
-	if err == nil && slices.ContainsFunc(taken, dropped) {
-		err = errLeased
-	}
-	return r, err
-}
-
-func (d Direct) dropRow(ctx context.Context, q Request) (Reply, error) {
+func (d Direct) drop(ctx context.Context, q Request) (Reply, error) {
 	pending := func(ctx context.Context, limit int) ([]store.Row, error) { return d.Queue.List(ctx, q.Kind, limit) }
 	idleUntil := listings{pending, d.Delayed}.idleUntil(ctx, q.Name)
 	found, err := d.repair(ctx, q, d.Client.Drop)
-	return Reply{Found: found, Idle: found && time.Now().Before(idleUntil)}, err
+	if err != nil || !found {
+		return Reply{Found: found}, err
+	}
+	if time.Now().Before(idleUntil) {
+		return Reply{Found: true, Idle: true}, nil
+	}
+	return Reply{Found: true}, d.recall(ctx, q.Kind)
 }
 
-// taken returns the rows that hosts may be about to run. It must precede a deletion, which removes the
-// leases too.
-func (d Direct) taken(ctx context.Context, kind string) ([]store.Row, error) {
-	if !d.Queue.HasLeases() {
-		return nil, nil
+func (d Direct) dropMessages(ctx context.Context, q Request) (int, error) {
+	count, err := d.Client.DropMessages(ctx, q.Kind, string(q.Key))
+	if err != nil || count == 0 {
+		return count, err
 	}
-	replicas, err := d.Replicas(ctx, kind)
-	if err != nil {
-		return nil, err
+	return count, d.recall(ctx, q.Kind)
+}
+
+// recall follows the deletion of rows, and returns once no replica starts them any more.
+func (d Direct) recall(ctx context.Context, kind string) error {
+	if replicas, err := d.Replicas(ctx, kind); err == nil && replicas == 0 {
+		return nil
 	}
-	rows, _, err := d.Queue.Held(ctx, store.HeldQuery{Within: longestLease, Unleased: replicas > 0})
-	if err != nil {
-		return nil, fmt.Errorf("%w: %v", protocol.ErrStore, err)
-	}
-	return rows, nil
+	return pause.Recall(ctx, d.Records, kind)
 }
 
 func (d Direct) pending(ctx context.Context, q Request) (list []Pending, _ error) {

@@ -31,6 +31,10 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 		}
 		err = e.attempt(ctx)
 	}
+	// The commit has also deleted the key's alarm, which a replica would run on the state that it still has.
+	if err == nil && e.hadRows {
+		err = d.recall(ctx, q.Kind)
+	}
 	if err == nil && d.Queue != nil {
 		err = d.Queue.PruneErrors(ctx)
 	}
@@ -41,7 +45,8 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 type erasure struct {
 	Direct
 	kind, key string
-	count     int // of the messages and the state
+	count     int  // of the messages and the state
+	hadRows   bool // the key had a message or an alarm
 }
 
 func (e *erasure) attempt(ctx context.Context) error {
@@ -61,6 +66,9 @@ func (e *erasure) attempt(ctx context.Context) error {
 	record, err := e.States.Read(ctx, e.key)
 	if err != nil || record.Version == 0 { // a write would only add the key's name
 		return err
+	}
+	if old.Alarm != 0 && e.Queue != nil {
+		e.hadRows = true
 	}
 	next := old
 	next.State = nil
@@ -84,6 +92,9 @@ func (e *erasure) dropMessages(ctx context.Context) error {
 	}
 	n, err := e.Client.DropMessages(ctx, e.kind, e.key)
 	e.count += n
+	if n > 0 {
+		e.hadRows = true
+	}
 	return err
 }
 

@@ -277,6 +277,9 @@ func (h *Host) handleDropMessages(ctx context.Context, q Request) (r Reply, err 
 			r.Count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
 			return err
 		})
+		if err == nil && r.Count > 0 {
+			err = h.recall(ctx)
+		}
 	} else {
 		r.Count, err = h.Outbox.DropMessages(ctx, h.Kind, key, false)
 	}
@@ -284,6 +287,14 @@ func (h *Host) handleDropMessages(ctx context.Context, q Request) (r Reply, err 
 		h.Log.Warn("an operator dropped the messages to an entity", "key", key, "messages", r.Count)
 	}
 	return r, err
+}
+
+// recall follows the deletion of rows, and stops them at the replicas that the request cannot reach.
+func (h *Host) recall(ctx context.Context) error {
+	if h.Pause == nil { // without handlers, the kind runs no rows
+		return nil
+	}
+	return h.Pause.RecallOutOfReach(ctx)
 }
 
 // isReader reports whether this host should use the store's queue for a request.

@@ -28,7 +28,7 @@ var storeEvents = map[string]storeEvent{
 }
 
 // followsStore reports whether an event is complete without a host that is down. A replica reads a pause before
-// it delivers, and checks for a dropped message. The forwarder of a drop has its own rule.
+// it delivers, which also shows a recall. The forwarder of a drop has its own rule.
 func (g *Gateway) followsStore(id, event, kind string) bool {
 	_, inStore := storeEvents[event]
 	return inStore && event != DropEvent && g.cluster.State().Registered && g.router(kind).Placement().Down[id].Stored()
@@ -115,7 +115,6 @@ func (h *Host) serveOtherKind(ctx context.Context, event string, q Request) (Rep
 	if err != nil {
 		return Reply{}, err
 	}
-	d.DropsCheckLeases = true
 	r, err := d.Do(ctx, event, q)
 	switch {
 	case event == PauseEvent && err == nil:

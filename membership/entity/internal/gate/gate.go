@@ -88,6 +88,13 @@ func (g *Gate) Interval() time.Duration {
 	return g.pacer.interval
 }
 
+// NextTurn returns the time from which the rate allows another turn, which may have passed.
+func (g *Gate) NextTurn() time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pacer.last.Add(g.pacer.interval)
+}
+
 // Enter returns the turn that was granted for a ticket, or else a free one. It does not block. The
 // caller must end the turn with [Turn.Leave].
 func (g *Gate) Enter(key string, ticket uint64) (_ *Turn, ok bool) {

@@ -98,9 +98,5 @@ func (o *Store) DropMessages(ctx context.Context, kind, key string, owner bool) 
 	if !owner {
 		return 0, nil
 	}
-	count, err := o.client.DropMessages(ctx, o.Kind, key)
-	if err != nil || count == 0 {
-		return count, err
-	}
-	return count, o.AwaitDrop(ctx)
+	return o.client.DropMessages(ctx, o.Kind, key)
 }

@@ -81,9 +81,9 @@ func MeasureKind(ctx context.Context, q *queue.Queue, records store.Backend, kin
 	if err != nil {
 		return membership.EntityStats{}, fmt.Errorf("%w: %v", protocol.ErrStore, err)
 	}
-	paused, _, err := store.ReadPause(ctx, records, kind)
+	decision, err := store.ReadPause(ctx, records, kind)
 	return membership.EntityStats{
-		Kind: kind, Store: true, Paused: paused,
+		Kind: kind, Store: true, Paused: decision.Paused,
 		Messages: b.Messages, OldestMessage: b.OldestMessage,
 		LateAlarms: b.LateAlarms, OldestAlarm: b.OldestAlarm,
 		Parked: b.Parked, Undeliverable: b.Undeliverable,

@@ -48,6 +48,10 @@ type Switch struct {
 	// Resumed is called when a pause ends.
 	Resumed func()
 
+	// Recalled is called when a replica must return the rows that it has not started; see [Recall]. It may be nil.
+	Recalled func()
+
+	seen   atomic.Pointer[store.Pause] // by the last read
 	lease  lease
 	paused atomic.Bool
 	used   atomic.Bool // a delivery has passed since the last refresh
@@ -148,17 +152,18 @@ func (s *Switch) refresh(ctx context.Context) {
 // read applies the decision in the store. It returns that decision, and whether there is one.
 func (s *Switch) read(ctx context.Context) (paused, decided bool, err error) {
 	before := s.current()
-	paused, decided, err = store.ReadPause(ctx, s.Records, s.Router.Kind())
+	stored, err := store.ReadPause(ctx, s.Records, s.Router.Kind())
 	if err != nil {
 		return false, false, err
 	}
+	s.noteVersion(stored)
 	s.update(func(old protocol.Pause) protocol.Pause {
 		if old == before { // otherwise a request has overtaken the read
-			old.Paused = paused
+			old.Paused = stored.Paused
 		}
 		return old
 	})
-	return paused, decided, nil
+	return stored.Paused, stored.Decided, nil
 }
 
 // learn applies the latest decision that the hosts on some nodes know.

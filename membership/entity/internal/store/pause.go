@@ -24,15 +24,41 @@ func BelongsInCopy(key string) bool {
 // KindOfPause returns the kind whose pause a record of [OwnKind] holds, if it holds one.
 func KindOfPause(key string) (kind string, ok bool) { return strings.CutPrefix(key, pausePrefix) }
 
-// ReadPause reports whether the delivery to a kind is paused, and whether an operator has ever decided that.
-func ReadPause(ctx context.Context, b Backend, kind string) (paused, decided bool, err error) {
+// A Pause is the record by which an operator controls the delivery to a kind.
+type Pause struct {
+	Paused  bool
+	Decided bool // an operator has paused or resumed the kind at some time
+
+	// Version is that of the record. A replica returns its unstarted rows when it changes; see [TouchPause].
+	Version uint64
+}
+
+// ReadPause returns the pause of a kind.
+func ReadPause(ctx context.Context, b Backend, kind string) (Pause, error) {
 	ctx, cancel := context.WithTimeout(ctx, TimeoutOf(b))
 	defer cancel()
 	r, err := b.Fetch(ctx, pausePrefix+kind)
 	if err != nil {
-		return false, false, fmt.Errorf("%w: cannot read whether delivery is paused: %w", protocol.ErrStore, describe(ctx, err, TimeoutOf(b)))
+		return Pause{}, fmt.Errorf("%w: cannot read whether delivery is paused: %w", protocol.ErrStore, describe(ctx, err, TimeoutOf(b)))
 	}
-	return string(r.State) == pausedState, r.Version > 0, nil
+	return Pause{Paused: string(r.State) == pausedState, Decided: len(r.State) > 0, Version: r.Version}, nil
+}
+
+// TouchPause changes the version of a kind's pause, and keeps the decision. It reports whether the kind is
+// paused, and then writes nothing, because the resumption will.
+func TouchPause(ctx context.Context, b Backend, kind string) (paused bool, _ error) {
+	limit := 2 * TimeoutOf(b) // for a read and a write
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	r, err := b.Fetch(ctx, pausePrefix+kind)
+	paused = string(r.State) == pausedState
+	if err == nil && !paused {
+		_, err = b.Commit(ctx, Commit{Key: pausePrefix + kind, Old: r.Version, State: r.State})
+	}
+	if err != nil && !errors.Is(err, protocol.ErrConflict) { // after a conflict, another write has changed the version
+		return false, fmt.Errorf("%w: %v", protocol.ErrStore, describe(ctx, err, limit))
+	}
+	return paused, nil
 }
 
 // WritePause pauses or resumes the delivery to a kind. After an error, it may have done so.

@@ -37,6 +37,9 @@ type Room struct {
 	Capacity int           // in rows
 	Interval time.Duration // between two starts at the host's part of MaxRate, or 0
 	Latency  time.Duration // of a statement
+
+	// Opens is the time until the host may lease a row, if that is positive.
+	Opens time.Duration
 }
 
 // EstimateRun returns the estimate that follows the run of a handler. It is positive.
@@ -66,7 +69,7 @@ func (r Room) Refill(l Load) bool {
 
 // free returns the free keys, and the part of all keys that is a reserve.
 func (r Room) free(l Load) (keys, reserve int) {
-	if l.Bytes >= MaxPoolBytes {
+	if l.Bytes >= MaxPoolBytes || r.Opens > 0 {
 		return 0, 0
 	}
 	keys = r.MaxDeliveries - l.Keys

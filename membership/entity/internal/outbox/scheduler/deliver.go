@@ -25,19 +25,14 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 		return !s.drops.deleted(inv.Message)
 	}
 	r := s.records[inv.Record]
-	if r != nil && r.needsProof() {
-		s.mu.Unlock()
-		dropped := s.droppedOutOfReach(r)
-		s.mu.Lock()
-		if dropped || r.lane == nil { // it may have been released meanwhile
-			return false
-		}
-	}
 	if r == nil || r.started() || s.drops.since(&r.Message, r.added) {
 		return false
 	}
 	s.advanceLocked(r, running)
 	s.fillLocked(r.lane)
+	if s.config.Limits.MaxRate > 0 && s.room().Opens > 0 { // the search must learn when the next turn comes
+		s.config.Schedule.Wake()
+	}
 	return true
 }
 
@@ -119,7 +114,7 @@ func (s *Scheduler) noteBusy(r *record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := r.lane; l != nil && l.inFlight() == 1 {
-		s.updateLocked(l, func() { l.stalled = true })
+		s.stallLocked(l)
 	}
 }
 

@@ -16,6 +16,9 @@ const noticeLife = 5 * time.Second
 // They stop the copies that were on their way to this host.
 type drops map[string]drop
 
+// allRows is the entry of drops for a recall, which does not name its rows.
+const allRows = "*"
+
 type drop struct {
 	at, expires time.Time
 	confirmed   bool // the row has been deleted
@@ -59,6 +62,15 @@ func (s *Scheduler) ForgetMessages(key string) {
 	}
 }
 
+// Recall is like [Scheduler.Forget] for all rows, because an operator who cannot reach this host may have
+// deleted any of them.
+func (s *Scheduler) Recall() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drops[allRows] = s.newDropLocked()
+	s.releaseWaitingLocked(func(*record) bool { return true })
+}
+
 // newDropLocked returns a drop that lasts while a forwarded call can wait behind a handler. It removes
 // those that have expired.
 func (s *Scheduler) newDropLocked() drop {
@@ -72,7 +84,8 @@ func (ds drops) since(m *store.Message, t time.Time) bool {
 	if len(ds) == 0 {
 		return false
 	}
-	return !ds[m.ID].at.Before(t) || !m.IsAlarm() && !ds["/"+m.Key].at.Before(t)
+	dropped := func(name string) bool { return !ds[name].at.Before(t) }
+	return dropped(m.ID) || dropped(allRows) || !m.IsAlarm() && dropped("/"+m.Key)
 }
 
 // deleted reports whether the row with the given ID was recently deleted.

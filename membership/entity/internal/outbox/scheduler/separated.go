@@ -3,24 +3,16 @@ package scheduler
 import (
 	"context"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// This file shares a key between its rows, its calls and its operators, among separated replicas.
+// This file shares a key between its rows and its calls, among separated replicas.
 
-const (
-	// lookLife is the age of a look at which an update asks for another.
-	lookLife = 50 * time.Millisecond
-
-	// leaseProof is how long a lease proves that its message still exists. No drop reaches a separated replica,
-	// which therefore reads the table before it starts a message with an older lease.
-	leaseProof = 500 * time.Millisecond
-)
+// lookLife is the age of a look at which an update asks for another.
+const lookLife = 50 * time.Millisecond
 
 // rests holds the keys that are left to their calls, each with the end of that time.
 type rests map[string]time.Time
@@ -47,7 +39,33 @@ func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) er
 	if s.holds.byKey[key].StopsCalls() {
 		return protocol.ErrHeld
 	}
+	if _, rested := s.rests[key]; rested || s.lanes[key] != nil {
+		s.watchUpdateLocked(key)
+	}
 	return nil
+}
+
+// watchUpdateLocked ends the rest of a key early if the update that begins now is slow. This replica then leases
+// the key's next row before any other can. That row waits behind the update, and holds the key meanwhile. On another
+// replica it would fail the update's commit, and so would each further row of a backlog.
+func (s *Scheduler) watchUpdateLocked(key string) {
+	began := time.Now()
+	s.updates[key] = began
+	time.AfterFunc(s.keyRest()/2, func() {
+		running := s.config.Busy(key)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !s.updates[key].Equal(began) { // a later update has its own timer
+			return
+		}
+		delete(s.updates, key)
+		if running {
+			delete(s.rests, key)
+			s.hints.Room = true
+			s.hints.Enqueued = true
+			s.config.Schedule.Wake()
+		}
+	})
 }
 
 // awaitLook waits for the result of askForLook, and reports false if ctx or the host has ended first.
@@ -81,38 +99,6 @@ func (s *Scheduler) askForLook(force bool) <-chan struct{} {
 		s.config.Schedule.Wake()
 	}
 	return h.asked
-}
-
-// AwaitDrop follows the deletion of messages, and returns once no separated replica starts them any more.
-func (s *Scheduler) AwaitDrop(ctx context.Context) error {
-	if !s.separated(s.router.Placement()) {
-		return nil
-	}
-	select {
-	case <-time.After(2 * leaseProof): // the second half is for the read that renews the proof
-		return nil
-	case <-ctx.Done():
-		return protocol.ContextError(ctx)
-	}
-}
-
-// droppedOutOfReach reports whether a separated replica has deleted the message of a record since its lease.
-func (s *Scheduler) droppedOutOfReach(r *record) bool {
-	if !s.separated(s.router.Placement()) {
-		return false
-	}
-	rows, _, err := s.config.Queue.Held(s.config.Life, store.HeldQuery{Within: 2 * s.term()})
-	s.config.Reporter.LogQueueFailure(err)
-	return err == nil && !slices.ContainsFunc(rows, func(row store.Row) bool { return row.ID == r.ID })
-}
-
-// needsProof reports whether r is a message whose lease is too old to prove that it exists, and which a look
-// would find. In a store that ignores marks, it would not.
-func (r *record) needsProof() bool {
-	if !r.leased() || r.IsAlarm() || time.Since(r.leasedAt) < leaseProof {
-		return false
-	}
-	return store.NextLeaseEnd(r.lease.due).Equal(r.lease.due)
 }
 
 // mustWaitLocked reports whether the host must not take a row of a lane's key now, because that is held or

@@ -23,6 +23,9 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*record, now time.Time)
 	}
 	// The first in line stays. A key that is often busy with calls gets a slot only by waiting for it.
 	count := min(-s.room().FreeKeys(s.load), len(line)-1)
+	if s.separated(s.router.Placement()) { // each of the rows holds its key against calls
+		count = len(line)
+	}
 	if count <= 0 || longest < s.leasedWait() { // the estimate varies, and a return costs two writes
 		return
 	}

@@ -72,7 +72,7 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	room := s.room()
 	for l, head := range heads {
 		if head.stage <= sent && !l.stalled && now.Sub(head.since) >= tendInterval {
-			s.updateLocked(l, func() { l.stalled = true })
+			s.stallLocked(l)
 		}
 		if head.stage == running && !l.overdue && room.Overdue(s.load, now.Sub(head.since)) {
 			s.updateLocked(l, func() { l.overdue = true })
