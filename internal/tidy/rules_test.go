@@ -140,6 +140,8 @@ var packageRules = []packageRule{
 		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/internal/roster", "membership/entity/internal/..."},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest", "membership/internal/longwork", "membership/service"},
 	},
+	// No part may import compat, so that the main path can be read without it. Package entity connects it.
+	entityPart("compat", "outbox/queue", "outbox/policy", "store", "protocol"),
 	entityPart("admin", "outbox", "outbox/queue", "outbox/policy", "pause", "commit", "table", "route", "dedup", "store", "hotkeys", "flow", "protocol"),
 	entityPart("pause", "route", "store", "protocol"),
 	entityPart("health", "route", "store", "flow", "protocol"),
@@ -181,7 +183,7 @@ var packageRules = []packageRule{
 	},
 	{dir: "membership/internal/longwork", may: []string{"transport"}, external: []string{}},
 	{dir: "membership/internal/suspend", external: []string{}},
-	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage", "membership/entity/internal/store"}, testMay: hosting, external: []string{}},
+	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/compat", "membership/entity/internal/storage", "membership/entity/internal/store"}, testMay: hosting, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage", "membership/entity/internal/store"}, testMay: hosting, external: []string{}},
 	{dir: "membership/entity/mysqlstore", may: []string{"membership/entity", "membership/entity/internal/storage", "membership/entity/internal/store"},
 		testMay: append([]string{"membership/entity/internal/store"}, hosting...), external: []string{}},

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -95,7 +96,7 @@ func (c *capabilities) checkLeases(ctx context.Context, own store.Backend) error
 	if c.table != nil {
 		return nil
 	}
-	marks, err := store.ProbeLeases(ctx, own, leases{c.leases.impl})
+	marks, err := compat.ProbeLeases(ctx, own, leases{c.leases.impl})
 	switch {
 	case err == nil && !marks:
 		c.lacks = append(c.lacks, "QueueChange.Mark, so a crash counts as an attempt of every row that the host held")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -144,7 +145,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 	if err := to.erase(ctx); err != nil {
 		return CopyStats{}, fmt.Errorf("erase the unfinished copy: %w", err)
 	}
-	statuses := newStatusCopy(from, to)
+	statuses := compat.NewStatusCopy(from.BulkStore, to.BulkStore)
 	copied, err := from.walk(ctx, "copying", func(ctx context.Context, rows Rows) error {
 		if err := to.checkDocuments(rows); err != nil {
 			return err
@@ -152,7 +153,10 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 		if err := to.WriteRows(ctx, rows); err != nil {
 			return fmt.Errorf("write to the destination: %w", err)
 		}
-		return statuses.add(ctx, rows.Queue)
+		if err := statuses.Add(ctx, internalMessages(rows.Queue)); err != nil {
+			return fmt.Errorf("copy the statuses of messages and alarms: %w", err)
+		}
+		return nil
 	}, to.writeRequests)
 	if err != nil {
 		return CopyStats{}, err
@@ -160,7 +164,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 	if err := to.verify(ctx, copied); err != nil {
 		return CopyStats{}, err
 	}
-	if err := statuses.finish(ctx); err != nil {
+	if err := statuses.Finish(ctx, to.own(), to.log); err != nil {
 		return CopyStats{}, err
 	}
 	stats, err := from.seal(ctx, source.id, copied)
@@ -391,7 +395,7 @@ func (p *walkPosition) advance(ctx context.Context, s BulkStore) (rows Rows, err
 type digest struct {
 	CopyStats
 	sum      uint64
-	errorSum uint64 // of the records of store.ErrorLog, which sum omits
+	errorSum uint64 // of the records of compat.ErrorLog, which sum omits
 }
 
 // add omits the fields that a store may derive or lack: the ID of an alarm, and the time of a deletion.
@@ -407,7 +411,7 @@ func (d *digest) add(rows Rows) {
 		// A document derives from its state, and each database respells it. MySQL even rounds its fractions.
 		hasDocument := uint64(min(len(r.Document), 1))
 		sum := &d.sum
-		if store.InErrorLog(r.Kind, r.Key) {
+		if compat.InErrorLog(r.Kind, r.Key) {
 			sum = &d.errorSum
 		}
 		*sum += hashRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version, hasDocument)

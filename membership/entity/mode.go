@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
@@ -97,11 +98,11 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	m.id = id
 	m.client = newStoreClient(o.store, timed(txBackend{o.store, o.name}))
 	m.client.Fence.WatchID(identity, id)
-	m.requestTable = store.NewRequests(m.value, m.client, m.storedFormat)
-	m.requestTable.LocateThrough(func(ctx context.Context, kind, key string) error {
-		_, err := o.store.tx.impl.Fetch(ctx, kind, key)
-		return err
-	})
+	var wrapper store.Locator
+	if o.store.table == nil {
+		wrapper = compat.Locator(o.store.tx.impl.Fetch)
+	}
+	m.requestTable = store.NewRequests(o.store.requests, wrapper, m.client, m.storedFormat)
 	records := timed(txBackend{o.store, store.OwnKind})
 	if err := o.store.checkLeases(ctx, records); err != nil {
 		return nil, err
@@ -110,7 +111,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 		return nil, fmt.Errorf("%w: MaxAttempts needs a LeaseStore, but Store is a %T, which is none or has failed the check of its leases",
 			ErrConfig, m.value)
 	}
-	q := txQueue{o.store}
+	q := newQueue(o.store)
 	m.queue = store.NewQueueClient(q, m.client, o.name)
 	m.checked = health.Store{Client: m.client, Identity: identity, Records: records, Queue: q}
 	m.rows, err = m.openQueue(ctx, o, log)
@@ -131,14 +132,11 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 
 // openQueue opens the stored queue of a kind with handlers.
 func (m *storeMode) openQueue(ctx context.Context, o options, log *slog.Logger) (*queue.Queue, error) {
-	c := queue.Config{
-		Kind: o.name, Log: log, Timeout: o.storeTimeout, Lacks: o.store.warning(),
-		Client: m.queue, Table: o.store.table, Errors: store.ErrorLog{Records: m.checked.Records, Client: m.client},
-	}
+	c := queue.Config{Kind: o.name, Log: log, Timeout: o.storeTimeout, Client: m.queue, Table: o.store.table, Lacks: o.store.warning()}
 	if o.store.leases.err == nil {
 		c.Leases = leases{o.store.leases.impl}
 	}
-	return queue.Open(ctx, c)
+	return compat.OpenQueue(ctx, c, compat.ErrorLog{Records: m.checked.Records, Client: m.client})
 }
 
 // newStoreClient returns a client of b, which is a backend of s.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -96,11 +97,10 @@ func checkRequestErasure(s tableScript, table store.RequestTable) {
 func checkRequestsBehindAWrapper(s tableScript, _ store.RequestTable) {
 	want := numberedRequest(0, 10)
 	s.commit(moving(entity.Commit{Kind: "kind", Key: "k"}, want))
-	requests := store.NewRequests(nil, store.NewClient(nil), nil)
-	requests.LocateThrough(func(ctx context.Context, kind, _ string) error {
-		_, err := nativeStore(s.store).Fetch(ctx, kind, "k")
-		return err
+	renaming := compat.Locator(func(ctx context.Context, kind, _ string) (entity.Record, error) {
+		return nativeStore(s.store).Fetch(ctx, kind, "k")
 	})
+	requests := store.NewRequests(nil, renaming, store.NewClient(nil), nil)
 	got, err := requests.Find(s.ctx, "kind", "alias", want.ID.Name)
 	s.want(err == nil && reflect.DeepEqual(got, want), "Find: got %x and error %v, want %x", got, err, want)
 }

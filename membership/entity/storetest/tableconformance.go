@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -216,7 +217,7 @@ func checkChange(s tableScript) {
 			r = s.keys("Find", rows, err, []string{"key"})[0]
 			s.want(r.Error == step.want && r.Status == store.StatusParked, "Find: got %+v, want the error %q", r, step.want)
 
-			rows, err = store.WithErrors(s.ctx, s.pending)
+			rows, err = compat.WithErrors(s.ctx, s.pending)
 			r = s.keys("Pending", rows, err, []string{"key"})[0]
 			s.want(r.Error == step.want, "Pending: a host behind a wrapper finds the error %q, want %q", r.Error, step.want)
 		}

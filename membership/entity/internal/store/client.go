@@ -53,7 +53,7 @@ func (c *Client) ReadVersion(ctx context.Context, key string) (uint64, error) {
 func read[T any](ctx context.Context, c *Client, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
 	var zero T
 	if err := c.Fence.Err(); err != nil {
-		return zero, noEffect(err)
+		return zero, NoEffect(err)
 	}
 	timeout := c.timeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -78,7 +78,7 @@ func read[T any](ctx context.Context, c *Client, key string, fetch func(Backend,
 		err = describe(ctx, err, timeout)
 		c.Outcomes.fail(err)
 	}
-	return zero, noEffect(err)
+	return zero, NoEffect(err)
 }
 
 // Write applies w, unless ctx is done. Once it has begun, it outlasts ctx: giving up would only
@@ -86,7 +86,7 @@ func read[T any](ctx context.Context, c *Client, key string, fetch func(Backend,
 // ErrConflict, or wraps ErrDocument, ErrStore or ErrUnknownOutcome.
 func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error) {
 	if err := cmp.Or(ctx.Err(), c.Fence.Err()); err != nil {
-		return 0, noEffect(err)
+		return 0, NoEffect(err)
 	}
 	timeout := c.timeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -117,7 +117,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	err = describe(ctx, err, timeout)
 	c.Outcomes.writeFailed(&w, err)
 	if errors.Is(err, protocol.ErrStore) {
-		return 0, noEffect(err)
+		return 0, NoEffect(err)
 	}
 	return 0, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
 }
@@ -132,7 +132,21 @@ func (c *Client) Polled(now, began, ended time.Time) {
 // Commits returns the number of writes that have succeeded.
 func (c *Client) Commits() uint64 { return c.commits.Load() }
 
-// noEffect returns an error that wraps only ErrStore, and has the text of cause.
-func noEffect(cause error) error {
+// NoEffect returns an error that wraps only ErrStore, and has the text of cause.
+func NoEffect(cause error) error {
 	return fmt.Errorf("%w: %s", protocol.ErrStore, strings.TrimPrefix(cause.Error(), protocol.ErrStore.Error()+": "))
+}
+
+// ReadError returns the error of a store's read as an operator receives it, or nil. It wraps only ErrStore, because
+// the code of the store's error would be mistaken for that of the operator's request.
+func ReadError(err error) error { return withCode(protocol.ErrStore, err) }
+
+// WriteError is like [ReadError] for a change, which may have taken effect. It wraps ErrUnknownOutcome.
+func WriteError(err error) error { return withCode(protocol.ErrUnknownOutcome, err) }
+
+func withCode(code, cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %v", code, cause)
 }

@@ -68,6 +68,32 @@ func TableOf(s any) Table {
 	return nil
 }
 
+// InnerTable is like [TableOf], but also passes through a wrapper that embeds the store, as the methods of
+// entity.BulkStore do.
+func InnerTable(s any) Table {
+	if e, ok := s.(embedder); ok {
+		return e.nativePart().table
+	}
+	return nil
+}
+
+// A Source is a record or a queue that one of this module's stores has read.
+type Source struct {
+	Store     any
+	Kind, Key string
+}
+
+// TraceKey is the key of a context's value, a func(Source), that receives the calls of [NoteRead].
+type TraceKey struct{}
+
+// NoteRead reveals a read to a host that is looking for the store behind a wrapper. Each store of this module calls
+// it in its Fetch, and without a key in its Pending, and passes itself.
+func NoteRead(ctx context.Context, s any, kind, key string) {
+	if note, ok := ctx.Value(TraceKey{}).(func(Source)); ok {
+		note(Source{s, kind, key})
+	}
+}
+
 // Enqueued tells the hosts in this process that a message without a delay has been added to the queue,
 // perhaps by a transaction that has yet to commit. It does not block.
 func Enqueued(n *Native, kind, key string) {

@@ -18,7 +18,7 @@ const (
 // BelongsInCopy reports whether a record of [OwnKind] describes a kind, as its pause and its errors do, rather
 // than one database.
 func BelongsInCopy(key string) bool {
-	return strings.HasPrefix(key, pausePrefix) || strings.HasPrefix(key, errorsPrefix) || strings.HasPrefix(key, restoredPrefix)
+	return strings.HasPrefix(key, pausePrefix) || strings.HasPrefix(key, ErrorsPrefix) || strings.HasPrefix(key, restoredPrefix)
 }
 
 // KindOfPause returns the kind whose pause a record of [OwnKind] holds, if it holds one.

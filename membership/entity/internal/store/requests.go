@@ -27,18 +27,28 @@ var errNoRequestTable = fmt.Errorf("%w: the key has request IDs in a table that 
 // If there is none, the errors wrap ErrBadState. It is safe for concurrent use.
 type Requests struct {
 	table   RequestTable // may be nil
-	wrapped bool         // a wrapper may translate the records, which the rows would bypass
+	wrapper Locator      // if set, no rows are added, because they would bypass a translation of the records
 	client  *Client
 	format  *Format
 	used    atomic.Bool // since the last sweep
 	found   atomic.Bool // by Missing
-
-	fetch func(ctx context.Context, kind, key string) error // nil unless it is a wrapper's; see LocateThrough
 }
 
-// NewRequests returns the access to the table of s, which is the store of c. If f is nil, no commit adds rows.
-func NewRequests(s any, c *Client, f *Format) *Requests {
-	return &Requests{table: RequestTableOf(s), wrapped: TableOf(s) == nil, client: c, format: f}
+// A Location is the place of a key's rows.
+type Location struct {
+	Table     RequestTable // nil if there is none
+	Kind, Key string
+}
+
+func (at Location) exists() bool { return at.Table != nil && at.Table.Exists() }
+
+// A Locator finds the rows of a key behind a wrapper, given where they would be without one.
+type Locator func(ctx context.Context, assumed Location) (Location, error)
+
+// NewRequests returns the access to t, which is the table of the store of c, or nil. The Locator is nil unless that store
+// is a wrapper. If f is nil, no commit adds rows.
+func NewRequests(t RequestTable, wrapper Locator, c *Client, f *Format) *Requests {
+	return &Requests{table: t, wrapper: wrapper, client: c, format: f}
 }
 
 // Exists reports whether the store has the table. It is false if r is nil.
@@ -53,7 +63,7 @@ func (r *Requests) ExistsFor(ctx context.Context, kind, key string) (bool, error
 // Missing reports whether the store would use the table, but has yet to find it. Once it has, Missing
 // causes no further reads of the catalog. It is false if r is nil.
 func (r *Requests) Missing() bool {
-	if r == nil || r.table == nil || r.wrapped || r.found.Load() {
+	if r == nil || r.table == nil || r.wrapper != nil || r.found.Load() {
 		return false
 	}
 	if r.Exists() {
@@ -63,7 +73,9 @@ func (r *Requests) Missing() bool {
 }
 
 // Open reports whether a commit may add rows. It is false if r is nil.
-func (r *Requests) Open() bool { return r != nil && !r.wrapped && r.format.Current() && r.Exists() }
+func (r *Requests) Open() bool {
+	return r != nil && r.wrapper == nil && r.format.Current() && r.Exists()
+}
 
 // Added records that a commit has added rows.
 func (r *Requests) Added() { r.used.Store(true) }
@@ -115,8 +127,8 @@ func (r *Requests) Write(ctx context.Context, kind, key string, rows []Request) 
 	if len(rows) == 0 {
 		return nil
 	}
-	_, err := useRequests(ctx, r, kind, key, func(ctx context.Context, at location) (struct{}, error) {
-		return struct{}{}, at.table.Write(ctx, at.kind, at.key, rows)
+	_, err := useRequests(ctx, r, kind, key, func(ctx context.Context, at Location) (struct{}, error) {
+		return struct{}{}, at.Table.Write(ctx, at.Kind, at.Key, rows)
 	})
 	return err
 }
@@ -137,8 +149,8 @@ func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) e
 			needed = needed || len(row.Result) > maxResult
 		}
 		if needed {
-			_, err = useRequests(ctx, r, kind, key, func(ctx context.Context, at location) (struct{}, error) {
-				return struct{}{}, at.table.Erase(ctx, at.kind, at.key, e)
+			_, err = useRequests(ctx, r, kind, key, func(ctx context.Context, at Location) (struct{}, error) {
+				return struct{}{}, at.Table.Erase(ctx, at.Kind, at.Key, e)
 			})
 		}
 		if err != nil || next == nil {
@@ -152,7 +164,7 @@ func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) e
 func (r *Requests) Expire(ctx context.Context, before AlarmTime) (deleted int, _ error) {
 	at, err := r.locate(ctx, OwnKind, formatKey)
 	for at.exists() {
-		n, err := read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (int, error) { return at.table.Expire(ctx, before) })
+		n, err := read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (int, error) { return at.Table.Expire(ctx, before) })
 		deleted += n
 		if err != nil || n < MaxRequestRows {
 			return deleted, err
@@ -194,20 +206,32 @@ func (r *Requests) Sweep(ctx context.Context, log *slog.Logger) {
 }
 
 func (r *Requests) read(ctx context.Context, q RequestQuery) ([]Request, error) {
-	return useRequests(ctx, r, q.Kind, q.Key, func(ctx context.Context, at location) ([]Request, error) {
-		q.Kind, q.Key = at.kind, at.key
-		return at.table.Read(ctx, q)
+	return useRequests(ctx, r, q.Kind, q.Key, func(ctx context.Context, at Location) ([]Request, error) {
+		q.Kind, q.Key = at.Kind, at.Key
+		return at.Table.Read(ctx, q)
 	})
 }
 
 // useRequests runs an operation on the rows of a key. It must be safe to repeat.
-func useRequests[T any](ctx context.Context, r *Requests, kind, key string, op func(context.Context, location) (T, error)) (none T, _ error) {
+func useRequests[T any](ctx context.Context, r *Requests, kind, key string, op func(context.Context, Location) (T, error)) (none T, _ error) {
 	at, err := r.locate(ctx, kind, key)
 	if err != nil {
 		return none, err
 	}
-	if at.table == nil {
+	if at.Table == nil {
 		return none, errNoRequestTable
 	}
 	return read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (T, error) { return op(ctx, at) })
+}
+
+// locate returns the location of a key's rows. Behind a wrapper, that costs a read.
+func (r *Requests) locate(ctx context.Context, kind, key string) (Location, error) {
+	if r == nil {
+		return Location{}, nil
+	}
+	at := Location{r.table, kind, key}
+	if r.wrapper == nil {
+		return at, nil
+	}
+	return read(ctx, r.client, "", func(_ Backend, ctx context.Context, _ string) (Location, error) { return r.wrapper(ctx, at) })
 }

@@ -1,6 +1,9 @@
 package store
 
-import "testing"
+import (
+	"context"
+	"testing"
+)
 
 // A lateTable is a table that a migration creates, and that counts the checks for it.
 type lateTable struct {
@@ -20,7 +23,8 @@ func TestMissingRequestTableIsCheckedUntilItExists(t *testing.T) {
 	if !r.Missing() {
 		t.Error("the table is not missing before the migration")
 	}
-	if wrapper := (&Requests{table: table, wrapped: true}); wrapper.Missing() {
+	locate := func(_ context.Context, at Location) (Location, error) { return at, nil }
+	if wrapper := (&Requests{table: table, wrapper: locate}); wrapper.Missing() {
 		t.Error("a wrapper misses a table that it would not use")
 	}
 	table.exists, table.checks = true, 0

@@ -73,7 +73,7 @@ func RequestTableOf(s any) RequestTable {
 			return interceptedRequests{t, f.AroundQueue}
 		}
 	}
-	if t, ok := innerTable(s).(interface{ Requests() RequestTable }); ok {
+	if t, ok := InnerTable(s).(interface{ Requests() RequestTable }); ok {
 		return t.Requests()
 	}
 	return nil

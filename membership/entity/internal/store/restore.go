@@ -19,7 +19,7 @@ const restoredPrefix = "restored/"
 func BeginRestore(ctx context.Context, b Backend, kind, source string) (undelivered bool, _ error) {
 	pause, err := b.Fetch(ctx, pausePrefix+kind)
 	if err != nil {
-		return false, noEffect(err)
+		return false, NoEffect(err)
 	}
 	if string(pause.State) != pausedState {
 		return false, fmt.Errorf("kind %q must be paused while its messages are imported", kind)
@@ -27,11 +27,11 @@ func BeginRestore(ctx context.Context, b Backend, kind, source string) (undelive
 	key, version := restoredPrefix+kind+"/"+source, strconv.FormatUint(pause.Version, 10)
 	_, err = b.Commit(ctx, Commit{Key: key, State: []byte(version)})
 	if err != nil && !errors.Is(err, protocol.ErrConflict) {
-		return false, noEffect(err)
+		return false, NoEffect(err)
 	}
 	first, err := b.Fetch(ctx, key)
 	if err != nil {
-		return false, noEffect(err)
+		return false, NoEffect(err)
 	}
 	return string(first.State) == version, nil
 }

@@ -1,6 +1,9 @@
 package store
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"net/url"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -93,4 +96,29 @@ func (r *Row) Age(now time.Time) time.Duration {
 		}
 	}
 	return max(now.Sub(r.Due), 0)
+}
+
+// ErrorsPrefix begins the keys of the records of [OwnKind] that hold errors. It is part of the stored format.
+const ErrorsPrefix = "errors/"
+
+// MaxBriefErrorLen limits the text of a [LastError].
+const MaxBriefErrorLen = 256
+
+// FailureKey identifies a message, or the alarm of a key, whose deliveries have different IDs. In
+// memory mode it is also the alarm's ID for an operator.
+func FailureKey(id, key, method string) string {
+	if method != "" {
+		return id
+	}
+	sum := sha256.Sum256([]byte(url.PathEscape(key)))
+	return hex.EncodeToString(sum[:16])
+}
+
+// A LastError is the last failure of a message or an alarm. Hosts store it, and send it to each other.
+type LastError struct {
+	At   time.Time `cbor:"1,keyasint"`
+	Text string    `cbor:"2,keyasint"`
+
+	// Receiver is the [FailureKey] of the alarm of the receiving key, if that is known.
+	Receiver string `cbor:"3,keyasint,omitempty"`
 }

@@ -43,6 +43,13 @@ type Table interface {
 	Measure(ctx context.Context, kind string) (Backlog, error)
 }
 
+// A Finder is a [Table] that finds rows by their IDs.
+type Finder interface {
+	// Find returns the headers of the rows that exist, each with its Error. It returns none if the database
+	// has no such columns.
+	Find(ctx context.Context, ids []string) ([]Row, error)
+}
+
 // A ScheduledQuery selects rows for [Table.Scheduled].
 type ScheduledQuery struct {
 	Kind   string

@@ -49,23 +49,24 @@ func RaisedTimeout(ctx context.Context) time.Duration {
 
 // ForProbes returns b with [ProbeTimeoutOf] as the limit of each read and write. A limit for a whole
 // probe would reject a store that serves each of them in time.
-func ForProbes(b Backend) Backend { return probeBackend{b, ProbeTimeoutOf(b)} }
+func ForProbes(b Backend) Backend { return LimitedBackend{b, ProbeTimeoutOf(b)} }
 
-type probeBackend struct {
+// A LimitedBackend limits the time of each Fetch and Commit.
+type LimitedBackend struct {
 	Backend
-	limit time.Duration
+	Limit time.Duration
 }
 
-func (b probeBackend) Fetch(ctx context.Context, key string) (Record, error) {
-	return within(ctx, b.limit, func(ctx context.Context) (Record, error) { return b.Backend.Fetch(ctx, key) })
+func (b LimitedBackend) Fetch(ctx context.Context, key string) (Record, error) {
+	return Within(ctx, b.Limit, func(ctx context.Context) (Record, error) { return b.Backend.Fetch(ctx, key) })
 }
 
-func (b probeBackend) Commit(ctx context.Context, c Commit) (uint64, error) {
-	return within(ctx, b.limit, func(ctx context.Context) (uint64, error) { return b.Backend.Commit(ctx, c) })
+func (b LimitedBackend) Commit(ctx context.Context, c Commit) (uint64, error) {
+	return Within(ctx, b.Limit, func(ctx context.Context) (uint64, error) { return b.Backend.Commit(ctx, c) })
 }
 
-// within runs one operation with a limit that derives from StoreTimeout.
-func within[T any](ctx context.Context, limit time.Duration, op func(context.Context) (T, error)) (T, error) {
+// Within runs one operation with a limit that derives from StoreTimeout.
+func Within[T any](ctx context.Context, limit time.Duration, op func(context.Context) (T, error)) (T, error) {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	result, err := op(limited)

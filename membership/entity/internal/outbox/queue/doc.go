@@ -1,11 +1,8 @@
 // Package queue finds and changes the rows of one kind for its scheduler, whatever the store can do.
 //
-// A store of this module on schema 2 is read by position, in native.go and survey.go. All others go through
-// the compatibility adapter, which has the same interface:
-//
-//   - sweep.go reads an entity.LeaseStore in the order of Due, past the rows of other hosts. adapter.go
-//     writes statuses as marks, recorder.go keeps the errors of parked rows, and ages.go estimates the ages.
-//   - claims.go serves a store that has only Claim. That store chooses the rows and their backoff.
+// A store of this module on schema 2 is read by position, in native.go and survey.go. For any other, the [Queue]
+// calls the [Adapter] that it was given. A ring with the layout of the JavaScript library has no positions, so its
+// rows are found by the adapter, and changed natively.
 //
 // While a kind is idle, the node's [Poller] watches it together with the other kinds.
 //

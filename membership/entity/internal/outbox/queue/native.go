@@ -27,7 +27,7 @@ type round struct {
 	table store.Table
 	arcs  []store.Arc
 
-	ready, scheduled reads
+	ready, scheduled Reads
 	promoteNext      bool // if both reads are due
 	contended        bool
 
@@ -37,12 +37,6 @@ type round struct {
 
 	burst  bool // the last page of scheduled rows was full
 	newest bool // the next one starts at the other end
-}
-
-// reads holds the state of one of the two queries.
-type reads struct {
-	pace
-	floor
 }
 
 // A lap is one pass of the cursor.
@@ -64,14 +58,14 @@ func newRound(kind string, t store.Table, arcs []store.Arc) *round {
 	}
 }
 
-func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, err error) {
+func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, err error) {
 	r.apply(d.Hints, polled)
-	if r.ready.due() && d.Limit == 0 {
+	if r.ready.Due() && d.Limit == 0 {
 		r.noteFull()
 	}
-	mayRead := r.ready.due() && d.Limit > 0
+	mayRead := r.ready.Due() && d.Limit > 0
 	switch {
-	case r.scheduled.due() && (r.promoteNext || !mayRead):
+	case r.scheduled.Due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
 		err = r.promote(ctx, d)
 	case mayRead && r.survey.due():
@@ -83,11 +77,11 @@ func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, er
 		err = r.read(ctx, d)
 	}
 
-	p = Progress{Next: r.scheduled.next(), Contended: r.contended, upcoming: r.scheduled.upcoming}
+	p = Progress{Next: r.scheduled.Next(), Contended: r.contended, Upcoming: r.scheduled.Upcoming}
 	if d.Limit > 0 || !r.contended {
-		p.Next = policy.Earliest(p.Next, r.ready.next())
+		p.Next = policy.Earliest(p.Next, r.ready.Next())
 	}
-	p.idle = r.ready.idle() && r.scheduled.idle() && !r.ready.due() && !r.scheduled.slow()
+	p.Idle = r.ready.Idle() && r.scheduled.Idle() && !r.ready.Due() && !r.scheduled.Slow()
 	return p, err
 }
 
@@ -99,7 +93,7 @@ func (r *round) noteFull() {
 
 func (r *round) apply(h Hints, polled bool) {
 	if h.Enqueued {
-		r.ready.wake()
+		r.ready.Wake()
 		r.promoteNext = false
 		r.lap.woken = true
 	}
@@ -111,14 +105,14 @@ func (r *round) apply(h Hints, polled bool) {
 		r.readAgain()
 	}
 	if polled {
-		r.scheduled.hurry()
+		r.scheduled.Hurry()
 	}
-	r.scheduled.expect(h.Expected)
+	r.scheduled.Expect(h.Expected)
 }
 
 // readAgain makes the cursor pass every position once more.
 func (r *round) readAgain() {
-	r.ready.hurry()
+	r.ready.Hurry()
 	if r.cursor > 0 {
 		r.lap.repeat = true
 	}
@@ -135,14 +129,14 @@ func (r *round) read(ctx context.Context, d Demand) error {
 	}
 	arcs := rest[:min(len(rest), store.MaxArcs)]
 	if r.lap.began.IsZero() {
-		r.lap.from = r.ready.from()
+		r.lap.from = r.ready.From()
 	}
 	began := time.Now()
 	rows, now, err := r.table.Ready(ctx, store.ReadyQuery{Kind: r.kind, Arcs: arcs, From: r.lap.from, Limit: d.Limit})
 	if err != nil {
 		return err
 	}
-	r.ready.observe(r.lap.from, time.Since(began))
+	r.ready.Observe(r.lap.from, time.Since(began))
 	if r.lap.began.IsZero() {
 		r.lap.began = now
 	}
@@ -166,7 +160,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.endLap()
 	}
 	if len(stale) > 0 {
-		r.scheduled.hurry()
+		r.scheduled.Hurry()
 		_, err = r.table.Change(ctx, stale)
 	}
 	return err
@@ -193,14 +187,14 @@ func (r *round) offer(rows []store.Row, now time.Time, d Demand) (offered int, s
 
 func (r *round) endLap() {
 	if !r.lap.occupied {
-		r.ready.earliest = r.lap.began.Add(-overlap)
+		r.ready.Earliest = r.lap.began.Add(-Overlap)
 	}
-	r.ready.rest(time.Now(), r.lap.taken)
+	r.ready.Rest(time.Now(), r.lap.taken)
 	if r.lap.repeat || r.lap.paged && r.lap.taken {
-		r.ready.hurry()
+		r.ready.Hurry()
 	}
 	if r.lap.woken && !r.lap.taken { // a sender that does not know the schema writes no position
-		r.scheduled.hurry()
+		r.scheduled.Hurry()
 	}
 	r.contended = false
 	r.cursor = 0
@@ -211,7 +205,7 @@ func (r *round) endLap() {
 // promote reads a page of scheduled rows, and offers or promotes those that are due. During a burst it
 // alternates between the oldest and the newest, so that the burst hides no later row.
 func (r *round) promote(ctx context.Context, d Demand) error {
-	q := store.ScheduledQuery{Kind: r.kind, From: r.scheduled.from(), Within: policy.Lookahead, Newest: r.newest, Limit: minPromotion}
+	q := store.ScheduledQuery{Kind: r.kind, From: r.scheduled.From(), Within: policy.Lookahead, Newest: r.newest, Limit: minPromotion}
 	if r.burst {
 		q.Within, q.Limit = 0, maxPromotion
 	}
@@ -220,15 +214,15 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.scheduled.observe(q.From, time.Since(began))
+	r.scheduled.Observe(q.From, time.Since(began))
 	if !q.Newest {
-		r.scheduled.earliest = now.Add(-overlap)
+		r.scheduled.Earliest = now.Add(-Overlap)
 	}
-	due, upcoming := splitAt(decode(rows), now)
+	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit
 	changes, own := r.sort(due, now, full || r.burst, d)
-	r.scheduled.rest(began, own || full)
-	r.scheduled.expectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
+	r.scheduled.Rest(began, own || full)
+	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
 
 	var promoted []store.Row
 	if len(changes) > 0 {
@@ -238,13 +232,13 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 		r.ready.pause = workPause
 	}
 	if r.burst && !full { // the page has not looked ahead
-		r.scheduled.hurry()
+		r.scheduled.Hurry()
 	}
 	// If another host is promoting the same rows, this one leaves the burst to it.
 	r.burst = full && 2*len(promoted) >= len(changes)
 	r.newest = r.burst && !r.newest
 	if r.burst {
-		r.scheduled.hurry()
+		r.scheduled.Hurry()
 	}
 	return err
 }
@@ -269,19 +263,8 @@ func (r *round) sort(due []store.Row, now time.Time, crowded bool, d Demand) (ch
 	return changes, anyOwn
 }
 
-// expectFirst asks for a read when the first of the host's rows among the upcoming ones of a page is due. If
-// the page was full, further rows may follow its last.
-func (p *pace) expectFirst(upcoming []store.Row, now time.Time, share *Share, full bool) {
-	for i, row := range upcoming {
-		if share.Has(row.Key) || full && i == len(upcoming)-1 {
-			p.expectIn(row.Due.Sub(now))
-			return
-		}
-	}
-}
-
-// splitAt divides a page at its first row that is not due.
-func splitAt(rows []store.Row, now time.Time) (due, upcoming []store.Row) {
+// SplitAt divides a page at its first row that is not due.
+func SplitAt(rows []store.Row, now time.Time) (due, upcoming []store.Row) {
 	if i := slices.IndexFunc(rows, func(r store.Row) bool { return r.Due.After(now) }); i >= 0 {
 		return rows[:i], rows[i:]
 	}

@@ -69,7 +69,7 @@ type Poller struct {
 	excluded map[*Config]bool  // the kinds that are on trial
 	running  bool
 
-	floor floor // belongs to run
+	floor Floor // belongs to run
 }
 
 // A watch stands for an idle search between two of its reads.
@@ -139,7 +139,7 @@ func (p *Poller) poll(leases store.Leases) {
 	if len(watches) == 0 {
 		return
 	}
-	began, from := time.Now(), p.floor.from()
+	began, from := time.Now(), p.floor.From()
 	var timeout time.Duration
 	for _, w := range watches {
 		timeout = max(timeout, w.config.Timeout)
@@ -154,8 +154,8 @@ func (p *Poller) poll(leases store.Leases) {
 		return // a kind that is affected finds the error in its own read
 	}
 	ended := time.Now()
-	p.floor.observe(from, ended.Sub(began))
-	p.floor.earliest = now.Add(-overlap)
+	p.floor.Observe(from, ended.Sub(began))
+	p.floor.Earliest = now.Add(-Overlap)
 
 	for _, row := range rows {
 		if w := watches[row.Kind]; w != nil {
@@ -212,7 +212,7 @@ func pollsPromptly(ctx context.Context, c *Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	began := time.Now()
-	_, _, err := c.Leases.Upcoming(ctx, store.QueueQuery{Kinds: []string{c.Kind}, From: began.Add(-overlap), Within: policy.Lookahead, Limit: 1})
+	_, _, err := c.Leases.Upcoming(ctx, store.QueueQuery{Kinds: []string{c.Kind}, From: began.Add(-Overlap), Within: policy.Lookahead, Limit: 1})
 	return err == nil && time.Since(began) <= pollPatience
 }
 

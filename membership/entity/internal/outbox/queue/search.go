@@ -57,14 +57,14 @@ type Progress struct {
 	// Claimed holds the rows that a store without leases has chosen. They are leased instead of offered.
 	Claimed []store.Row
 
-	idle     bool      // only a poll is planned, apart from upcoming
-	upcoming time.Time // when a known row becomes due, or the zero time
+	Idle     bool      // only a poll is planned, apart from Upcoming
+	Upcoming time.Time // when a known row becomes due, or the zero time
 }
 
-// A finder is one way to find the due rows of a host.
-type finder interface {
-	// next makes at most one read, and offers rows. The argument polled asks for a look at the queue.
-	next(ctx context.Context, d Demand, polled bool) (Progress, error)
+// A Finder is one way to find the due rows of a host.
+type Finder interface {
+	// Find makes at most one read, and offers rows. The argument polled asks for a look at the queue.
+	Find(ctx context.Context, d Demand, polled bool) (Progress, error)
 }
 
 // search holds the state of [Queue.Next].
@@ -72,7 +72,7 @@ type search struct {
 	poller *Poller
 	wake   func()
 
-	finder   finder
+	finder   Finder
 	share    *Share // for which finder was made
 	byArcs   bool
 	returned []store.Row // that finder has passed, in the order of their turns
@@ -86,7 +86,7 @@ type search struct {
 func (q *Queue) Start(life context.Context, p *Poller, wake func(), report func(error)) {
 	q.search.poller = p
 	q.search.wake = wake
-	go q.recorder.run(life, report)
+	go q.MaintainErrors(life, report)
 }
 
 // Next offers the next due rows of the host, if it is time to look for them. Life is that of the host.
@@ -119,13 +119,13 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 
 	ctx, cancel := context.WithTimeout(life, q.config.Timeout)
 	defer cancel()
-	p, err := s.finder.next(ctx, d, polled)
+	p, err := s.finder.Find(ctx, d, polled)
 	if err != nil {
 		q.Restart(policy.PollInterval)
 		return Progress{Next: s.retryAt}, err
 	}
-	s.upcoming = p.upcoming
-	if p.idle && p.Next.After(time.Now()) {
+	s.upcoming = p.Upcoming
+	if p.Idle && p.Next.After(time.Now()) {
 		s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: p.Next.Add(pollPatience - policy.PollInterval)}
 		s.poller.watch(s.watch)
 	}
@@ -185,12 +185,9 @@ func (q *Queue) chooseFinder(d Demand) {
 	s.share = d.Share
 	s.byArcs = byArcs
 	s.returned = nil // a new finder has passed no row
-	switch {
-	case byArcs:
+	if byArcs {
 		s.finder = newRound(q.config.Kind, q.table, d.Share.arcs())
-	case q.claims != nil:
-		s.finder = q.claims
-	default:
-		s.finder = newSweep(q.config.Kind, q.leases)
+	} else {
+		s.finder = q.adapter.NewFinder()
 	}
 }

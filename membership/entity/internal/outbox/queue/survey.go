@@ -52,7 +52,7 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	s := &r.survey
 	if len(s.rest) == 0 {
 		s.rest = r.arcs
-		s.from = r.ready.from()
+		s.from = r.ready.From()
 	}
 	s.rest = divideArcs(remainingArcs(s.rest, 0, fullPositions(d.Backlogged)), store.MaxArcs)
 	if len(s.rest) == 0 {
@@ -66,7 +66,7 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.ready.observe(s.from, time.Since(began))
+	r.ready.Observe(s.from, time.Since(began))
 	offered, _ := r.offer(decode(rows), now, d) // the cursor removes the stale positions
 	if offered < len(rows) {
 		r.noteFull()

@@ -1,74 +1,47 @@
-package store
+package compat
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// The records of [OwnKind] that hold the errors of a kind. The prefix and their number are part of the
-// stored format.
+// The records of [store.OwnKind] that hold the errors of a kind. Their number is part of the stored format.
 const (
-	errorsPrefix    = "errors/"
 	errorRecords    = 16
 	errorsPerRecord = 256
 )
 
-// MaxBriefErrorLen limits the text of a [LastError].
-const MaxBriefErrorLen = 256
-
-// FailureKey identifies a message, or the alarm of a key, whose deliveries have different IDs. In
-// memory mode it is also the alarm's ID for an operator.
-func FailureKey(id, key, method string) string {
-	if method != "" {
-		return id
-	}
-	sum := sha256.Sum256([]byte(url.PathEscape(key)))
-	return hex.EncodeToString(sum[:16])
-}
-
-// A LastError is the last failure of a message or an alarm. Hosts store it, and send it to each other.
-type LastError struct {
-	At   time.Time `cbor:"1,keyasint"`
-	Text string    `cbor:"2,keyasint"`
-
-	// Receiver is the [FailureKey] of the alarm of the receiving key, if that is known.
-	Receiver string `cbor:"3,keyasint,omitempty"`
-}
-
 // An ErrorLog keeps the last errors of parked rows, for which schema 1 has no column. It is safe for
 // concurrent use. After an error, a change may have been applied in part, and can be repeated.
 type ErrorLog struct {
-	Records Backend // of OwnKind
-	Client  *Client // whose fence applies
+	Records store.Backend // of store.OwnKind
+	Client  *store.Client // whose fence applies
 }
 
 // InErrorLog reports whether a record belongs to an [ErrorLog].
 func InErrorLog(kind, key string) bool {
-	return kind == OwnKind && strings.HasPrefix(key, errorsPrefix)
+	return kind == store.OwnKind && strings.HasPrefix(key, store.ErrorsPrefix)
 }
 
 // An errorRecord is one decoded record of an [ErrorLog].
 type errorRecord struct {
 	version uint64
-	byID    map[string]LastError
+	byID    map[string]store.LastError
 }
 
 // Read returns the errors of those of a kind's rows that have one, by ID.
-func (l ErrorLog) Read(ctx context.Context, kind string, ids []string) (map[string]LastError, error) {
+func (l ErrorLog) Read(ctx context.Context, kind string, ids []string) (map[string]store.LastError, error) {
 	groups := groupByRecord(kind, ids)
 	records, err := l.fetchAll(ctx, slices.Collect(maps.Keys(groups)))
-	found := make(map[string]LastError)
+	found := make(map[string]store.LastError)
 	for key, r := range records {
 		for _, id := range groups[key] {
 			if e, ok := r.byID[id]; ok {
@@ -81,7 +54,7 @@ func (l ErrorLog) Read(ctx context.Context, kind string, ids []string) (map[stri
 
 // Add saves the errors of rows that are already parked, by ID. A full record keeps its earlier rows,
 // which an operator sees first.
-func (l ErrorLog) Add(ctx context.Context, kind string, byID map[string]LastError) error {
+func (l ErrorLog) Add(ctx context.Context, kind string, byID map[string]store.LastError) error {
 	for key, ids := range groupByRecord(kind, slices.Collect(maps.Keys(byID))) {
 		r, err := l.fetch(ctx, key)
 		if err != nil {
@@ -116,14 +89,15 @@ func (l ErrorLog) Prune(ctx context.Context, kind string, listParked func() (ids
 	if err != nil {
 		return err
 	}
-	// The list must be newer than the records, or it could lack a row that another host has just parked.
+	// List the rows after reading the records. In the other order, another host could park a row and save its
+	// error between the two reads, and that error would be deleted.
 	parked, err := listParked()
 	if err != nil {
 		return err
 	}
 	for key, r := range records {
 		before := len(r.byID)
-		maps.DeleteFunc(r.byID, func(id string, _ LastError) bool { return !parked[id] })
+		maps.DeleteFunc(r.byID, func(id string, _ store.LastError) bool { return !parked[id] })
 		if len(r.byID) == before {
 			continue
 		}
@@ -156,7 +130,7 @@ func (l ErrorLog) fetchAll(ctx context.Context, keys []string) (_ map[string]err
 }
 
 func (l ErrorLog) fetch(ctx context.Context, key string) (errorRecord, error) {
-	ctx, cancel := context.WithTimeout(ctx, TimeoutOf(l.Records))
+	ctx, cancel := context.WithTimeout(ctx, store.TimeoutOf(l.Records))
 	defer cancel()
 	stored, err := l.Records.Fetch(ctx, key)
 	if err != nil {
@@ -165,7 +139,7 @@ func (l ErrorLog) fetch(ctx context.Context, key string) (errorRecord, error) {
 	r := errorRecord{version: stored.Version}
 	// A damaged record counts as empty, so that it cannot keep later errors from being saved.
 	if wire.Unmarshal(stored.State, &r.byID) != nil || r.byID == nil {
-		r.byID = make(map[string]LastError)
+		r.byID = make(map[string]store.LastError)
 	}
 	return r, nil
 }
@@ -178,9 +152,9 @@ func (l ErrorLog) commit(ctx context.Context, key string, r errorRecord) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, TimeoutOf(l.Records))
+	ctx, cancel := context.WithTimeout(ctx, store.TimeoutOf(l.Records))
 	defer cancel()
-	_, err = l.Records.Commit(ctx, Commit{Key: key, Old: r.version, State: state})
+	_, err = l.Records.Commit(ctx, store.Commit{Key: key, Old: r.version, State: state})
 	return err
 }
 
@@ -195,5 +169,5 @@ func groupByRecord(kind string, ids []string) map[string][]string {
 }
 
 func errorKey(kind string, record uint32) string {
-	return fmt.Sprintf("%s%s/%x", errorsPrefix, kind, record)
+	return fmt.Sprintf("%s%s/%x", store.ErrorsPrefix, kind, record)
 }

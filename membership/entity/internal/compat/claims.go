@@ -1,4 +1,4 @@
-package queue
+package compat
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -19,12 +20,12 @@ const (
 	maxRoundTrip = 100 * time.Millisecond
 )
 
-// claims finds rows in a store that has only entity.TxStore.Claim. That store decides which rows the host
+// claims is the queue.Adapter and the queue.Finder of a store that has only entity.TxStore.Claim. That store decides which rows the host
 // gets, including those of other hosts' keys, and doubles a row's delay with every claim. A claim can be
 // neither renewed nor returned.
 type claims struct {
-	queue *Queue
-	pace  pace
+	adapter
+	pace queue.Pace
 
 	roundTrip time.Duration // the duration of the quickest claim, up to maxRoundTrip
 	spacing   time.Duration // after the last claim of an idle queue
@@ -32,28 +33,39 @@ type claims struct {
 	warning sync.Once
 }
 
-func (c *claims) next(ctx context.Context, d Demand, _ bool) (Progress, error) {
+func (c *claims) NewFinder() queue.Finder { return c }
+
+func (c *claims) Measure(ctx context.Context, kind string) (store.Backlog, error) {
+	return c.config.Client.Backlog(ctx, kind)
+}
+
+// Held finds no rows, because a claim looks like a backoff.
+func (c *claims) Held(context.Context, store.HeldQuery) ([]store.Row, time.Time, error) {
+	return nil, c.config.Client.Now(), nil
+}
+
+func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progress, error) {
 	if d.Enqueued {
-		c.pace.wake()
+		c.pace.Wake()
 	}
-	c.pace.expect(d.Expected)
+	c.pace.Expect(d.Expected)
 	if d.Limit == 0 {
-		return Progress{Next: time.Now().Add(policy.PollInterval), Contended: c.pace.due()}, nil
+		return queue.Progress{Next: time.Now().Add(policy.PollInterval), Contended: c.pace.Due()}, nil
 	}
-	if !c.pace.due() {
-		return Progress{Next: c.pace.next()}, nil
+	if !c.pace.Due() {
+		return queue.Progress{Next: c.pace.Next()}, nil
 	}
 	began, limit := time.Now(), min(d.Limit, maxClaim)
-	messages, err := c.queue.config.Client.Claim(ctx, c.queue.config.Kind, limit)
-	c.pace.rest(began, len(messages) > 0)
+	messages, err := c.config.Client.Claim(ctx, c.config.Kind, limit)
+	c.pace.Rest(began, len(messages) > 0)
 	if err == nil {
 		c.spaceOut(time.Since(began))
 	}
 	if len(messages) == limit {
 		// Without a pause, the whole backlog of one busy key would be claimed and postponed at once.
-		c.pace.expect(time.Now().Add(wakePause))
+		c.pace.Expect(time.Now().Add(queue.WakePause))
 	}
-	p := Progress{Next: c.pace.next()}
+	p := queue.Progress{Next: c.pace.Next()}
 	for _, m := range messages {
 		p.Claimed = append(p.Claimed, store.Row{Message: m, Size: len(m.Body), Status: store.StatusRunning})
 	}
@@ -61,19 +73,19 @@ func (c *claims) next(ctx context.Context, d Demand, _ bool) (Progress, error) {
 }
 
 // spaceOut postpones the next poll of an idle queue in proportion to the cost of the last claim. A claim has
-// no [floor], so it reads the index entries of all consumed rows while a snapshot is open.
+// no [queue.Floor], so it reads the index entries of all consumed rows while a snapshot is open.
 func (c *claims) spaceOut(took time.Duration) {
 	c.roundTrip = min(c.roundTrip, took)
-	if !c.pace.idle() {
+	if !c.pace.Idle() {
 		return
 	}
-	c.spacing = nextSpacing(c.spacing, took-c.roundTrip)
-	c.pace.poll = time.Now().Add(max(c.spacing, policy.PollInterval))
+	c.spacing = queue.NextSpacing(c.spacing, took-c.roundTrip)
+	c.pace.Poll = time.Now().Add(max(c.spacing, policy.PollInterval))
 }
 
-// change grants every lease without the store's knowledge, and ignores all other changes. An alarm that
+// Change grants every lease without the store's knowledge, and ignores all other changes. An alarm that
 // is also claimed meanwhile is no longer due when its second delivery arrives.
-func (c *claims) change(changes []store.Change) (rows []store.Row) {
+func (c *claims) Change(_ context.Context, changes []store.Change) (rows []store.Row, _ error) {
 	for _, change := range changes {
 		switch change.Status {
 		case store.StatusRunning:
@@ -84,9 +96,9 @@ func (c *claims) change(changes []store.Change) (rows []store.Row) {
 			rows = append(rows, store.Row{Message: m, Status: store.StatusRunning})
 		case store.StatusPostponed:
 			c.warning.Do(func() {
-				c.queue.config.Log.Warn("entity.RetryAfter needs a LeaseStore; this store applies its own backoff instead")
+				c.config.Log.Warn("entity.RetryAfter needs a LeaseStore; this store applies its own backoff instead")
 			})
 		}
 	}
-	return rows
+	return rows, nil
 }

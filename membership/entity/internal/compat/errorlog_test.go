@@ -1,25 +1,53 @@
-package store
+package compat
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
+
+// A mapBackend keeps records in memory. Only its reads may be concurrent.
+type mapBackend map[string]store.Record
+
+func (b mapBackend) Fetch(_ context.Context, key string) (store.Record, error) { return b[key], nil }
+
+func (b mapBackend) FetchVersion(_ context.Context, key string) (uint64, error) {
+	return b[key].Version, nil
+}
+
+func (b mapBackend) Commit(_ context.Context, c store.Commit) (uint64, error) {
+	if b[c.Key].Version != c.Old {
+		return 0, protocol.ErrConflict
+	}
+	b[c.Key] = store.Record{State: c.State, Version: c.Old + 1}
+	return c.Old + 1, nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 func TestErrorLogIsBoundedAndKeepsItsFirstRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const capacity = errorRecords * errorsPerRecord
-		b := new(fakeBackend)
-		log := ErrorLog{Records: b, Client: NewClient(b)}
+		b := make(mapBackend)
+		log := ErrorLog{Records: b, Client: store.NewClient(b)}
 		ids := []string{"first"}
 		for i := range 2 * capacity {
 			ids = append(ids, fmt.Sprint(i))
 		}
 		add := func(at int64, text string, ids ...string) {
-			byID := make(map[string]LastError)
+			byID := make(map[string]store.LastError)
 			for _, id := range ids {
-				byID[id] = LastError{At: time.Unix(at, 0), Text: text}
+				byID[id] = store.LastError{At: time.Unix(at, 0), Text: text}
 			}
 			must(t, log.Add(t.Context(), "kind", byID))
 		}

@@ -1,4 +1,4 @@
-package queue
+package compat
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -32,7 +33,7 @@ const (
 type sweep struct {
 	kind   string
 	leases store.Leases
-	reads
+	queue.Reads
 
 	headers map[string]store.Row // by ID
 	byKey   map[string][]string  // their IDs, the alarm first
@@ -44,7 +45,7 @@ type sweep struct {
 
 // A pass is one scan up to the present.
 type pass struct {
-	pager
+	queue.Pager
 	began   time.Time
 	floor   time.Time
 	resumed map[string]bool // the keys for which it has started below the floor, and that need more rows
@@ -54,52 +55,53 @@ type pass struct {
 	repeat  bool // a row may have been added behind it
 }
 
-func newSweep(kind string, l store.Leases) *sweep {
+func (a leaseAdapter) NewFinder() queue.Finder {
 	return &sweep{
-		kind: kind, leases: l,
+		kind: a.config.Kind, leases: a.leases,
 		headers: make(map[string]store.Row), byKey: make(map[string][]string), left: make(map[string]time.Time),
 	}
 }
 
-func (s *sweep) next(ctx context.Context, d Demand, polled bool) (Progress, error) {
+func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Progress, error) {
 	if d.Enqueued {
-		s.wake()
+		s.Wake()
 	}
 	if d.Enqueued || polled {
 		s.readAgain()
 	}
-	s.expect(d.Expected)
+	s.Expect(d.Expected)
 	later := time.Now().Add(policy.PollInterval)
 	if d.Limit == 0 {
-		return Progress{Next: later, Contended: len(s.headers) > 0 || s.due()}, nil
+		return queue.Progress{Next: later, Contended: len(s.headers) > 0 || s.Due()}, nil
 	}
-	if s.due() && len(s.headers) < maxHeaders {
+	if s.Due() && len(s.headers) < maxHeaders {
 		if err := s.read(ctx, d.Share); err != nil {
-			return Progress{}, err
+			return queue.Progress{}, err
 		}
 	}
 
 	taken, contended := s.offer(d)
-	p := Progress{Next: s.pace.next(), Contended: contended, upcoming: s.upcoming}
+	p := queue.Progress{Next: s.Next(), Contended: contended, Upcoming: s.Upcoming}
 	switch {
 	case taken > 0:
 		p.Next = time.Now()
 	case len(s.headers) >= maxHeaders:
 		p.Next = later
 	}
-	p.idle = s.idle() && len(s.headers) == 0 && !s.slow()
+	p.Idle = s.Idle() && len(s.headers) == 0 && !s.Slow()
 	return p, nil
 }
 
+// readAgain asks for a pass. One in progress may already be beyond the new row, so another must follow it.
 func (s *sweep) readAgain() {
-	s.hurry()
+	s.Hurry()
 	if s.pass != nil {
 		s.pass.repeat = true
 	}
 }
 
 // offer gives each key at most one turn, and counts the rows that it has passed on.
-func (s *sweep) offer(d Demand) (taken int, contended bool) {
+func (s *sweep) offer(d queue.Demand) (taken int, contended bool) {
 	for range len(s.turns) {
 		if taken >= d.Limit {
 			break
@@ -108,15 +110,15 @@ func (s *sweep) offer(d Demand) (taken int, contended bool) {
 		ids := s.byKey[key]
 		for len(ids) > 0 {
 			row := s.headers[ids[0]]
-			verdict := KeyFull
+			verdict := queue.KeyFull
 			if row.IsAlarm() || !d.Backlogged[key] {
 				verdict = d.Offer(row)
 			}
-			if verdict == HostFull {
+			if verdict == queue.HostFull {
 				s.byKey[key] = ids
 				return taken, true
 			}
-			if verdict == KeyFull {
+			if verdict == queue.KeyFull {
 				break
 			}
 			delete(s.headers, row.ID)
@@ -143,17 +145,17 @@ func (s *sweep) endTurn(key string, ids []string) {
 }
 
 // read reads one page of the pass, which it begins if necessary.
-func (s *sweep) read(ctx context.Context, share *Share) error {
+func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	if s.pass == nil {
 		s.pass = s.newPass()
 	}
 	p, began := s.pass, time.Now()
-	rows, now, full, err := p.page(ctx, s.leases)
+	rows, now, full, err := p.Page(ctx, s.leases)
 	if err != nil {
 		return err
 	}
-	s.observe(p.floor, time.Since(began))
-	due, upcoming := splitAt(rows, now)
+	s.Observe(p.floor, time.Since(began))
+	due, upcoming := queue.SplitAt(rows, now)
 	p.rows += len(due)
 	for _, row := range due {
 		if !share.Has(row.Key) || !s.keep(row) {
@@ -161,23 +163,24 @@ func (s *sweep) read(ctx context.Context, share *Share) error {
 		}
 	}
 	if full && len(upcoming) == 0 {
-		if len(p.resumed) == 0 && p.query.From.Before(p.floor) {
-			p.query.From = p.floor
+		if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
+			p.Query.From = p.floor
 		}
-		// While rows arrive faster than they run, a pass would never end, and no key would be resumed.
+		// Only a new pass goes back to the rows that a key has left. If rows arrive faster than they run, this
+		// pass never reaches the present, and that key would starve. So end the pass here.
 		if p.repeat && len(s.headers) >= maxHeaders {
-			s.endPass(policy.Earliest(now.Add(-overlap), p.query.From))
+			s.endPass(policy.Earliest(now.Add(-queue.Overlap), p.Query.From))
 		}
 		return nil
 	}
-	s.endPass(now.Add(-overlap))
-	s.expectFirst(upcoming, now, share, full)
+	s.endPass(now.Add(-queue.Overlap))
+	s.ExpectFirst(upcoming, now, share, full)
 	return nil
 }
 
 func (s *sweep) newPass() *pass {
-	p := &pass{began: time.Now(), floor: s.from(), resumed: make(map[string]bool), unused: make(map[string]int)}
-	p.query = store.QueueQuery{Kinds: []string{s.kind}, From: p.floor, Within: policy.Lookahead}
+	p := &pass{began: time.Now(), floor: s.From(), resumed: make(map[string]bool), unused: make(map[string]int)}
+	p.Query = store.QueueQuery{Kinds: []string{s.kind}, From: p.floor, Within: policy.Lookahead}
 	for key, due := range s.left {
 		if len(s.byKey[key]) > 0 {
 			p.skip(key, skipAfter)
@@ -185,7 +188,7 @@ func (s *sweep) newPass() *pass {
 		}
 		delete(s.left, key)
 		p.resumed[key] = true
-		p.query.From = policy.Earliest(p.query.From, due)
+		p.Query.From = policy.Earliest(p.Query.From, due)
 	}
 	return p
 }
@@ -194,17 +197,19 @@ func (s *sweep) newPass() *pass {
 func (s *sweep) endPass(reached time.Time) {
 	p := s.pass
 	s.pass = nil
-	s.earliest = reached
+	s.Earliest = reached
 	if p.floor.IsZero() {
-		s.delayFull(min(time.Duration(p.rows)*rowCost, maxFullInterval))
+		s.DelayFull(min(time.Duration(p.rows)*rowCost, queue.MaxFullInterval))
 	}
-	s.rest(p.began, p.found)
+	s.Rest(p.began, p.found)
 	if p.repeat {
-		s.hurry()
+		s.Hurry()
 	}
 }
 
-// keep stores the header of a row, unless its key has enough.
+// keep stores the header of a row, unless its key has enough. Otherwise one key with 100,000 due rows would
+// fill the sweep, and the rows of all other keys would wait behind them. Once a row of a key has been left in the
+// store, its later ones are left too, so that they do not overtake it.
 func (s *sweep) keep(row store.Row) bool {
 	if _, known := s.headers[row.ID]; known {
 		s.headers[row.ID] = row
@@ -239,7 +244,7 @@ func (p *pass) skip(key string, rows int) {
 		clear(p.unused)
 	}
 	p.unused[key] += rows
-	if p.unused[key] == skipAfter && len(p.query.Skip) < maxSkipped {
-		p.query.Skip = append(p.query.Skip, key)
+	if p.unused[key] == skipAfter && len(p.Query.Skip) < maxSkipped {
+		p.Query.Skip = append(p.Query.Skip, key)
 	}
 }

@@ -1,21 +1,17 @@
-package queue
+package compat
 
 import (
 	"context"
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // This file derives the ages of a backlog, on which operators alert, for a store that knows no statuses.
 
 const (
-	// notableAge is the age below which a backlog is not worth a closer look.
-	notableAge = 10 * time.Second
-
 	// These limit the rows that a measurement reads whole, to find the oldest row behind them.
 	maxListedRows  = 1000
 	maxListedBytes = 4 << 20
@@ -41,7 +37,7 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 	b.Parked = len(rows)
 	b.Messages, b.LateAlarms = without(b.Messages, b.Parked-alarms), without(b.LateAlarms, alarms)
 
-	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= notableAge
+	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= queue.NotableAge
 	affordable := b.Parked <= maxListedRows && size <= maxListedBytes
 	if b.Messages+b.LateAlarms > 0 && mayMislead && affordable {
 		b = lowerAges(ctx, q, l, kind, b)
@@ -58,7 +54,7 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 // listParked returns the parked rows of a kind, or the first store.MaxCount that were parked.
 func listParked(ctx context.Context, l store.Leases, kind string) ([]store.Row, error) {
 	entries, _, err := l.Upcoming(ctx, store.ParkedQuery(kind))
-	return slices.DeleteFunc(headersOf(entries), func(r store.Row) bool { return r.Status != store.StatusParked }), err
+	return slices.DeleteFunc(queue.HeadersOf(entries), func(r store.Row) bool { return r.Status != store.StatusParked }), err
 }
 
 // without subtracts from a count, unless the store has stopped counting.
@@ -97,7 +93,7 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		}
 
 		// There are too many rows to read past them, so those that run next must tell.
-		message, alarm, err = upcomingAges(ctx, l, kind)
+		message, alarm, err = queue.UpcomingAges(ctx, l, kind)
 		if err == nil && !messageKnown {
 			b.OldestMessage = min(b.OldestMessage, message)
 		}
@@ -136,22 +132,4 @@ func oldestListed(oldest []store.Row, alarm, complete bool) (age time.Duration, 
 		return age, true
 	}
 	return bound, false
-}
-
-// upcomingAges estimates the greatest ages among the rows that run next, whose headers lack their creation.
-func upcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
-	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: policy.MaxBackoff, Limit: store.MaxCount})
-	for _, r := range headersOf(entries) {
-		if r.IsAlarm() {
-			r.Created = policy.Earliest(now, r.Due).Add(-2 * policy.StoreDelay(r.Attempts)) // the sum of its backoffs
-			alarm = max(alarm, r.Age(now))
-			continue
-		}
-		r.Created = policy.Earliest(r.Due, protocol.MessageTime(r.ID))
-		if r.Status == store.StatusWaiting && r.Due.Sub(now) <= store.LongPostponement {
-			r.Status = store.StatusBlocked // which has no mark
-		}
-		message = max(message, r.Age(now))
-	}
-	return message, alarm, err
 }

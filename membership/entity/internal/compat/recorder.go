@@ -1,10 +1,11 @@
-package queue
+package compat
 
 import (
 	"context"
 	"errors"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
@@ -21,61 +22,48 @@ const (
 	maxRecordPause = 16 * time.Second
 )
 
-// A recorder saves the last errors of parked rows for the adapter, and deletes them after the rows are
+// A recorder implements queue.ErrorLog. It saves the last errors of parked rows, and deletes them after the rows are
 // retried or dropped. It has its own goroutine, so that it cannot delay the renewal of a lease.
 type recorder struct {
 	kind    string // of the host
-	log     store.ErrorLog
+	log     ErrorLog
 	leases  store.Leases
 	timeout time.Duration
 	work    chan struct{} // holds one
 
+	outdated atomic.Bool // the log may have errors of rows that are no longer parked
+
 	mu       sync.Mutex
 	unsaved  map[string]store.LastError // by store.FailureKey
 	measured int                        // the kind's parked rows at the last measurement, or -1 after a save
-	outdated bool                       // the log may have errors of rows that are no longer parked
 }
 
-// SaveErrors writes the errors of parked rows that the adapter has yet to save.
-func (q *Queue) SaveErrors(ctx context.Context) error { return q.recorder.save(ctx) }
+func (r *recorder) HasUnsavedErrors() bool { return len(r.notes()) > 0 }
 
-// HasUnsavedErrors reports whether [Queue.SaveErrors] has anything to write.
-func (q *Queue) HasUnsavedErrors() bool { return len(q.recorder.notes()) > 0 }
-
-// PruneErrors deletes the saved errors of the rows that are no longer parked.
-func (q *Queue) PruneErrors(ctx context.Context) error {
-	if q.leases == nil {
+func (r *recorder) PruneErrors(ctx context.Context) error {
+	if r.leases == nil {
 		return nil
 	}
-	if err := q.recorder.save(ctx); err != nil {
+	if err := r.SaveErrors(ctx); err != nil {
 		return err
 	}
-	return q.recorder.prune(ctx)
+	return r.prune(ctx)
 }
 
-// SavedErrors returns the errors that the adapter or an earlier release has saved for the parked ones among
-// some rows, by store.FailureKey. After an error, it still returns those that it has read.
-func (q *Queue) SavedErrors(ctx context.Context, rows []store.Row) (all map[string]store.LastError, failure error) {
+func (r *recorder) SavedErrors(ctx context.Context, rows []store.Row) (all map[string]store.LastError, failure error) {
 	parked := make(map[string][]string)
-	for _, r := range rows {
-		if r.Status == store.StatusParked && r.Error == "" {
-			parked[r.Kind] = append(parked[r.Kind], store.FailureKey(r.ID, r.Key, r.Method))
+	for _, row := range rows {
+		if row.Status == store.StatusParked && row.Error == "" {
+			parked[row.Kind] = append(parked[row.Kind], store.FailureKey(row.ID, row.Key, row.Method))
 		}
 	}
 	all = make(map[string]store.LastError)
 	for kind, ids := range parked {
-		saved, err := q.config.Errors.Read(ctx, kind, ids)
+		saved, err := r.log.Read(ctx, kind, ids)
 		failure = errors.Join(failure, err)
 		maps.Copy(all, saved)
 	}
 	return all, failure
-}
-
-func newRecorder(kind string, log store.ErrorLog, leases store.Leases, timeout time.Duration) *recorder {
-	return &recorder{
-		kind: kind, log: log, leases: leases, timeout: timeout,
-		work: make(chan struct{}, 1), unsaved: make(map[string]store.LastError),
-	}
 }
 
 // note records the error of a row that has been parked.
@@ -88,13 +76,12 @@ func (r *recorder) note(m store.Message, text string) {
 	}
 }
 
-// noteCount takes a measurement of the kind's parked rows. A kind that never has any costs no statement.
-func (r *recorder) noteCount(parked int) {
+func (r *recorder) NoteParked(parked int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if parked != r.measured {
 		r.measured = parked
-		r.outdated = true
+		r.outdated.Store(true)
 		r.wake()
 	}
 }
@@ -112,8 +99,7 @@ func (r *recorder) wake() {
 	}
 }
 
-// run works until ctx ends. It passes the result of each round to report.
-func (r *recorder) run(ctx context.Context, report func(error)) {
+func (r *recorder) MaintainErrors(ctx context.Context, report func(error)) {
 	var again <-chan time.Time
 	pause := minRecordPause
 	for {
@@ -125,7 +111,7 @@ func (r *recorder) run(ctx context.Context, report func(error)) {
 		case <-ctx.Done():
 			return
 		}
-		err := errors.Join(r.save(ctx), r.pruneIfOutdated(ctx))
+		err := errors.Join(r.SaveErrors(ctx), r.pruneIfOutdated(ctx))
 		report(err)
 		again = nil
 		if err != nil {
@@ -138,8 +124,7 @@ func (r *recorder) run(ctx context.Context, report func(error)) {
 	}
 }
 
-// save writes the errors of the parked rows.
-func (r *recorder) save(ctx context.Context) error {
+func (r *recorder) SaveErrors(ctx context.Context) error {
 	notes := r.notes()
 	if len(notes) == 0 {
 		return nil
@@ -155,22 +140,14 @@ func (r *recorder) save(ctx context.Context) error {
 }
 
 func (r *recorder) pruneIfOutdated(ctx context.Context) error {
-	if !r.swapOutdated(false) {
+	if !r.outdated.Swap(false) {
 		return nil
 	}
 	err := r.prune(ctx)
 	if err != nil {
-		r.swapOutdated(true)
+		r.outdated.Store(true)
 	}
 	return err
-}
-
-func (r *recorder) swapOutdated(outdated bool) (old bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	old = r.outdated
-	r.outdated = outdated
-	return old
 }
 
 func (r *recorder) prune(ctx context.Context) error {

@@ -1,0 +1,80 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// A Path is one way to read and change the rows of a store. Its methods are like those of store.Table, but return
+// decoded rows, and the error of List is for the operator. It is safe for concurrent use.
+type Path interface {
+	Change(ctx context.Context, changes []store.Change) ([]store.Row, error)
+	Held(ctx context.Context, q store.HeldQuery) (headers []store.Row, now time.Time, err error)
+	List(ctx context.Context, kind string, limit int) ([]store.Row, error)
+	Measure(ctx context.Context, kind string) (store.Backlog, error)
+}
+
+// An Adapter is the [Path] to a store whose table cannot be used. Package compat implements it.
+type Adapter interface {
+	Path
+
+	// NewFinder returns a Finder that needs no positions, and has passed no row.
+	NewFinder() Finder
+}
+
+// An ErrorLog holds the errors of the rows that an [Adapter] or an earlier release has parked. A migration leaves
+// them there, so the native path reads and prunes them too. Package compat implements it.
+type ErrorLog interface {
+	// MaintainErrors saves and prunes errors until ctx ends. It passes the result of each round to report.
+	MaintainErrors(ctx context.Context, report func(error))
+
+	// NoteParked takes a measurement of the kind's parked rows. A kind that never has any costs no statement.
+	NoteParked(count int)
+
+	// SaveErrors writes the errors that have yet to be saved, and HasUnsavedErrors reports whether there are any.
+	SaveErrors(ctx context.Context) error
+	HasUnsavedErrors() bool
+
+	// PruneErrors deletes the saved errors of the rows that are no longer parked.
+	PruneErrors(ctx context.Context) error
+
+	// SavedErrors returns the errors of the parked ones among some rows, by store.FailureKey. After an error, it
+	// still returns those that it has read.
+	SavedErrors(ctx context.Context, rows []store.Row) (map[string]store.LastError, error)
+}
+
+// nativePath is the [Path] to one of this module's stores on schema 2. A changed row needs no decoding.
+type nativePath struct {
+	store.Table
+	leases store.Leases
+}
+
+func (p nativePath) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
+	rows, now, err := p.Table.Held(ctx, q)
+	return decode(rows), now, err
+}
+
+func (p nativePath) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
+	rows, err := p.Table.List(ctx, kind, limit)
+	return decode(rows), store.ReadError(err)
+}
+
+func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
+	b, err := p.Table.Measure(ctx, kind)
+	capped := max(b.Messages, b.LateAlarms)+b.Parked >= store.MaxCount
+	if err != nil || !capped || max(b.OldestMessage, b.OldestAlarm) >= NotableAge {
+		return b, err
+	}
+	// The rows that the store has examined wait on purpose, and may hide late ones.
+	b.OldestMessage, b.OldestAlarm, err = UpcomingAges(ctx, p.leases, kind)
+	return b, err
+}
+
+func decode(rows []store.Row) []store.Row {
+	for i := range rows {
+		rows[i] = store.Decode(rows[i])
+	}
+	return rows
+}

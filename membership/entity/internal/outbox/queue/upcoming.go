@@ -1,0 +1,118 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// This file reads rows in the order of Due, through store.Leases.Upcoming, which works on every schema.
+
+const (
+	// The pages of a scan grow between these bounds.
+	MinPage = 256
+	maxPage = 4096
+
+	// NotableAge is the age below which a backlog is not worth a closer look.
+	NotableAge = 10 * time.Second
+
+	// unknownMethod stands in the header of a message, because a store.QueueEntry lacks the name.
+	unknownMethod = "?"
+)
+
+// A Pager reads the results of a query page by page. Successive pages overlap in the rows of one Due.
+type Pager struct{ Query store.QueueQuery }
+
+// Page returns the next headers, the store's time, and whether more may follow.
+func (p *Pager) Page(ctx context.Context, l store.Leases) (rows []store.Row, now time.Time, full bool, err error) {
+	q := &p.Query
+	q.Limit = max(q.Limit, MinPage)
+	entries, now, err := l.Upcoming(ctx, *q)
+	if err != nil || len(entries) < q.Limit {
+		return HeadersOf(entries), now, false, err
+	}
+	q.From = entries[len(entries)-1].Due
+	q.Limit *= 2
+	// Only a larger page gets past rows that all have the same Due.
+	if !entries[0].Due.Equal(q.From) {
+		q.Limit = min(q.Limit, maxPage)
+	}
+	return HeadersOf(entries), now, true, nil
+}
+
+// HeadersOf returns the decoded headers of some entries.
+func HeadersOf(entries []store.QueueEntry) []store.Row {
+	rows := make([]store.Row, len(entries))
+	for i, e := range entries {
+		m := store.Message{ID: e.ID, Kind: e.Kind, Key: e.Key, Due: e.Due, Attempts: e.Attempts}
+		if !e.Alarm {
+			m.Method = unknownMethod
+		}
+		rows[i] = store.Decode(store.Row{Message: m, Size: e.Size, Pos: store.NoPosition})
+	}
+	return rows
+}
+
+// RetryFailed makes the rows of the kind for which policy.InRetryAll holds due now, without attempts,
+// and counts them. Its error is for the operator.
+func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
+	kind := q.config.Kind
+	if q.leases == nil { // a claim looks like a failure
+		return q.config.Client.RetryFailed(ctx, kind)
+	}
+	// List all rows first, because one that is retried may fail again meanwhile.
+	retries := make(map[string]store.QueueChange)
+	for _, query := range []store.QueueQuery{{Kinds: []string{kind}, Within: policy.MaxBackoff}, store.ParkedQuery(kind)} {
+		if err := q.addRetries(ctx, query, retries); err != nil {
+			return 0, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+		}
+	}
+	for batch := range slices.Chunk(slices.Collect(maps.Values(retries)), MaxChanges) {
+		rows, err := q.leases.Reschedule(ctx, batch)
+		n += len(rows)
+		if err != nil {
+			return n, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
+		}
+	}
+	return n, nil
+}
+
+// addRetries adds a change for each failed row that a query finds, by ID.
+func (q *Queue) addRetries(ctx context.Context, query store.QueueQuery, retries map[string]store.QueueChange) error {
+	pages := Pager{Query: query}
+	for {
+		rows, now, full, err := pages.Page(ctx, q.leases)
+		for _, r := range rows {
+			if policy.InRetryAll(r, now) {
+				retries[r.ID] = store.QueueChange{ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts}
+			}
+		}
+		if !full {
+			return err
+		}
+	}
+}
+
+// UpcomingAges estimates the greatest ages among the rows that run next, whose headers lack their creation.
+func UpcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
+	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: policy.MaxBackoff, Limit: store.MaxCount})
+	for _, r := range HeadersOf(entries) {
+		if r.IsAlarm() {
+			r.Created = policy.Earliest(now, r.Due).Add(-2 * policy.StoreDelay(r.Attempts)) // the sum of its backoffs
+			alarm = max(alarm, r.Age(now))
+			continue
+		}
+		r.Created = policy.Earliest(r.Due, protocol.MessageTime(r.ID))
+		if r.Status == store.StatusWaiting && r.Due.Sub(now) <= store.LongPostponement {
+			r.Status = store.StatusBlocked // which has no mark
+		}
+		message = max(message, r.Age(now))
+	}
+	return message, alarm, err
+}
