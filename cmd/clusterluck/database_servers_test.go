@@ -42,6 +42,35 @@ func TestOperatorNeedsOnlyThePostgresURL(t *testing.T) {
 	d.checkLocks(db, "ROLLBACK", "BEGIN; LOCK TABLE %s", "BEGIN; LOCK TABLE %s IN SHARE MODE")
 }
 
+func TestCommandTakesEveryAdvisedPostgresURL(t *testing.T) {
+	bin := testenv.Must(dbserver.FindPostgres())
+	box, port := newDatabaseSandbox(t)
+	if err := box.InitPostgres(bin, "data", databasePassword, "--auth=password"); err != nil {
+		t.Fatal(err)
+	}
+	urlAt := func(port string) string {
+		return fmt.Sprintf("postgres://admin:%s@127.0.0.1:%s/postgres?sslmode=disable", databasePassword, port)
+	}
+	db := startDatabase(t, box.Postgres(bin, "data", port), "pgx", urlAt(port))
+	pooler := freeDatabasePort()
+	startDatabase(t, testenv.Must(box.PgBouncer(pooler, port, databasePassword)), "pgx", urlAt(pooler))
+
+	d := newDesk(t, urlAt(pooler))
+	d.operate(testenv.Must(pgstore.NewTx(t.Context(), db, pgstore.Config{})))
+	for _, parameters := range []string{
+		"binary_parameters=yes", "pool_max_conns=20&pool_max_conn_lifetime=1h", "connect_timeout=30",
+		"default_query_exec_mode=exec", "default_query_exec_mode=simple_protocol",
+		"statement_cache_capacity=0&description_cache_capacity=0", "x-migrations-table=clusterluck_migrations",
+	} {
+		d.checkURL(urlAt(port) + "&" + parameters)
+		d.checkURL(urlAt(pooler) + "&" + parameters)
+	}
+
+	// A program with the defaults of pgx can use such a server.
+	testenv.Must(db.Exec("ALTER ROLE admin SET bytea_output = 'escape'"))
+	d.checkURL(urlAt(port))
+}
+
 func TestOperatorNeedsOnlyTheMySQLURL(t *testing.T) {
 	box, port := newDatabaseSandbox(t)
 	if err := box.InitMySQL("data"); err != nil {
@@ -58,10 +87,18 @@ func TestOperatorNeedsOnlyTheMySQLURL(t *testing.T) {
 	testenv.Must(db.Exec("GRANT SELECT ON shop.* TO analyst"))
 	d.checkRoles(format)
 	d.checkRoles("mysql://%s:%s@127.0.0.1:" + port + "/shop")
+	d.checkURL(name + "?interpolateParams=true")
+	d.checkURL("mysql://" + name + "?multiStatements=true&parseTime=true&x-migrations-table=clusterluck_migrations")
 	d.checkLocks(db, "UNLOCK TABLES", "LOCK TABLES %s WRITE", "LOCK TABLES %s READ")
 
 	testenv.Must(db.Exec("RENAME TABLE clusterluck_entities_queue TO lost"))
 	d.run(cli.ExitFailed, "check", "clusterluck_entities_queue is missing")
+}
+
+// checkURL reads the store that operate has left, through another URL.
+func (d *desk) checkURL(url string) {
+	d.Helper()
+	d.run(cli.ExitOK, "entity kinds --database-file "+d.file(url), "delivery is paused")
 }
 
 // checkLocks takes locks that keep the command from opening the store. Each has a verb for the table.
@@ -93,10 +130,14 @@ func (d *desk) checkRoles(format string) {
 func newDatabaseSandbox(t *testing.T) (_ dbserver.Sandbox, port string) {
 	dir := testenv.Must(os.MkdirTemp("", "database")) // the server's user cannot enter t.TempDir
 	t.Cleanup(func() { os.RemoveAll(dir) })
+	return testenv.Must(dbserver.NewSandbox(dir)), freeDatabasePort()
+}
+
+func freeDatabasePort() string {
 	free := testenv.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer free.Close()
-	_, port, _ = net.SplitHostPort(free.Addr().String())
-	return testenv.Must(dbserver.NewSandbox(dir)), port
+	_, port, _ := net.SplitHostPort(free.Addr().String())
+	return port
 }
 
 func startDatabase(t *testing.T, cmd *exec.Cmd, driver, source string) *sql.DB {

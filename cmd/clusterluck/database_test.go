@@ -20,6 +20,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -75,6 +76,16 @@ func (d *desk) run(code int, lines string, says ...string) string {
 		d.Errorf("%q prints the password:\n%s", lines, &out)
 	}
 	return text
+}
+
+// try runs a command whose exit code is not known in advance.
+func (d *desk) try(line string) (output string, code int) {
+	var out strings.Builder
+	code = execute(d.Context(), &app.Env{
+		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Network: d.host, Args: strings.Fields(line),
+		Getenv: func(name string) string { return d.env[name] },
+	})
+	return out.String(), code
 }
 
 func (d *desk) await(what string, done func() bool) {
@@ -252,5 +263,68 @@ func TestDatabasePasswordStaysSecret(t *testing.T) {
 	d.run(cli.ExitOK, "context ls --config "+d.file(`{"contexts": {"prod": {"database": "`+url+`"}}}`), "prod")
 	for _, broken := range []string{url, `"` + url + `"`, `{"database": ` + url + `}`, `{"contexts": {"prod": "` + url + `"}}`} {
 		d.run(cli.ExitUsage, "members --context prod --config "+d.file(broken))
+	}
+}
+
+// Errors quote, escape, split and shorten their input.
+func TestMisplacedDatabaseURLShowsNoPartOfItsPassword(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+		path := filepath.Join(t.TempDir(), "shop.db")
+		d := newDesk(t, path)
+		new(mailer).start(d, "a", newSQLiteStore(t, path))
+		check := func(line string) {
+			if out, code := d.try(line); code == cli.ExitOK || strings.Contains(out, "~") {
+				t.Errorf("%s exits %d: %s", line, code, out)
+			}
+		}
+		for _, url := range []string{
+			"postgres://app:~~~~@db:5432/shop",
+			`postgres://app:~"~,~=~:~/~@~\~@db/shop`,
+			"postgres://app:~~ ~~@db/shop", // the shell splits it
+			"mysql://app:" + strings.Repeat("~1", 40) + "@db/shop",
+			"app:~~~~@tcp(db:3306)/shop",
+			"host=db password=~~~~",
+		} {
+			for _, line := range []string{
+				"URL", "check URL", "help URL", "entity URL", "check -dURL", "check --timeout URL", "check -o URL",
+				"check --config URL", "check --context URL", "check --cookie-file URL", "check --restart URL", "status -H URL",
+				"entity queue URL", "entity import mail URL",
+			} {
+				check(strings.Replace(line, "URL", url, 1))
+			}
+			for _, name := range []string{"CLUSTERLUCK_HOSTNAME", "CLUSTERLUCK_PORT", "CLUSTERLUCK_CONTEXT", "CLUSTERLUCK_CONFIG"} {
+				old := d.env[name]
+				d.env[name] = url
+				check("status")
+				d.env[name] = old
+			}
+		}
+		const url = "postgres://app:" + databasePassword + "@db/shop"
+		d.run(cli.ExitUsage, "version\ncheck "+url, "postgres://app:xxxxx@db/shop")
+		d.run(cli.ExitUsage, "check --config "+d.file(`{"timeout": "`+url+`"}`))
+	})
+}
+
+func TestCommandNamesItsVariableIfOnlyTheProgramsIsSet(t *testing.T) {
+	testenv.NewHome(t).Use(t)
+	const advice = "CLUSTERLUCK_DATABASE"
+	d := newDesk(t, "")
+	if out := d.run(cli.ExitNotFound, "check"); strings.Contains(out, advice) {
+		t.Errorf("without DATABASE_URL: %s", out)
+	}
+	d.env["DATABASE_URL"] = "postgres://app:" + databasePassword + "@db/shop"
+	for _, line := range []string{"check", "entity queue mail", "wait --agree", "version\nmembers"} {
+		d.run(cli.ExitNotFound, line, advice)
+	}
+
+	// A user who has once run serve has a cookie.
+	path := testenv.Must(nodeconf.DefaultCookieFile())
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(cookie), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	d.run(cli.ExitUnreachable, "check", advice)
+	if out := d.run(cli.ExitUnreachable, "check --insecure"); strings.Contains(out, advice) {
+		t.Errorf("with other credentials: %s", out)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,27 +63,10 @@ func (c client) open(t *testing.T, s *server, port int) *sql.DB {
 // startPgBouncer starts a transaction pooler in front of s, and returns its port.
 func startPgBouncer(t *testing.T, s *server) int {
 	t.Helper()
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		program = "/usr/sbin/pgbouncer"
-	}
 	port := freePort(t)
-	for name, text := range map[string]string{
-		"users": fmt.Sprintf("%q %q\n", "admin", s.password),
-		"pgbouncer.ini": fmt.Sprintf(`[databases]
-postgres = host=127.0.0.1 port=%d
-[pgbouncer]
-listen_addr = 127.0.0.1
-listen_port = %d
-unix_socket_dir =
-auth_type = scram-sha-256
-auth_file = users
-pool_mode = transaction
-`, s.port, port),
-	} {
-		must(t, s.box.WriteFile(name, text))
-	}
-	proc.New(t, s.box.Command(program, "pgbouncer.ini"))
+	cmd, err := s.box.PgBouncer(fmt.Sprint(port), fmt.Sprint(s.port), s.password)
+	must(t, err)
+	proc.New(t, cmd)
 	eventually(t, time.Minute, func() error {
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err == nil {

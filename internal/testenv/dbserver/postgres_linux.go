@@ -2,6 +2,7 @@ package dbserver
 
 import (
 	"errors"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"syscall"
@@ -37,4 +38,29 @@ func (s Sandbox) Postgres(bin, data, port string, options ...string) *exec.Cmd {
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGQUIT
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }
 	return cmd
+}
+
+// PgBouncer returns the command of a transaction pooler on loopback, for the user admin of the server at serverPort.
+func (s Sandbox) PgBouncer(port, serverPort, password string) (*exec.Cmd, error) {
+	const config = `[databases]
+postgres = host=127.0.0.1 port=%s
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = %s
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = users
+pool_mode = transaction
+`
+	if err := s.WriteFile("pgbouncer.ini", fmt.Sprintf(config, serverPort, port)); err != nil {
+		return nil, err
+	}
+	if err := s.WriteFile("users", fmt.Sprintf("%q %q\n", "admin", password)); err != nil {
+		return nil, err
+	}
+	program, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		program = "/usr/sbin/pgbouncer" // Debian's, which only root has on its PATH
+	}
+	return s.Command(program, "pgbouncer.ini"), nil
 }

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -53,6 +54,31 @@ func (d DatabaseFlags) source() (string, error) {
 		return "", cli.Usagef("--database-file: %s has %d lines, want one URL; for a SQLite file, use --database", d.File, len(lines))
 	}
 	return lines[0], nil
+}
+
+// redact masks the password of a database URL that the user has put in the wrong place, where a message may
+// quote it.
+func (e *Env) redact(message string) string {
+	inputs := slices.Concat(e.Args, []string{e.Finder.Context})
+	for flag, value := range e.Finder.Found {
+		if flag != "database" { // no message quotes it
+			inputs = append(inputs, value)
+		}
+	}
+	if i := slices.IndexFunc(e.Args, database.ShowsPassword); i >= 0 { // a shell splits a password that has spaces
+		inputs = append(inputs, strings.Join(e.Args[i:], " "))
+	}
+	return database.Redact(message, inputs)
+}
+
+// suggestDatabase adds advice to a failure to connect, if the only credential is the URL that programs read.
+func (e *Env) suggestDatabase(err error) error {
+	t := e.Target
+	hasCredentials := t.Database.Given() || t.Key != "" || t.CookieFile != "" || t.Insecure
+	if err == nil || hasCredentials || e.Getenv("DATABASE_URL") == "" {
+		return err
+	}
+	return fmt.Errorf("%w; for the replicas of a database, set CLUSTERLUCK_DATABASE: the command does not read DATABASE_URL", err)
 }
 
 // AnyReplica reports whether the command connects to whichever replica of its database answers.

@@ -54,8 +54,11 @@ func (e *Env) AddFlags(flags *pflag.FlagSet) {
 
 // Note writes a remark for the user to standard error.
 func (e *Env) Note(format string, args ...any) {
-	fmt.Fprintf(e.Stderr, "clusterluck: %s\n", cli.Message(textfile.Shorten(fmt.Sprintf(format, args...))))
+	fmt.Fprintf(e.Stderr, "clusterluck: %s\n", e.printable(fmt.Sprintf(format, args...)))
 }
+
+// printable prepares one line for standard error.
+func (e *Env) printable(line string) string { return cli.Message(textfile.Shorten(e.redact(line))) }
 
 // Red returns text in red, if color is enabled.
 func (e *Env) Red(text string) string {

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -80,7 +79,7 @@ func (e *Env) Finish(ctx context.Context, cmd *cobra.Command, err error) int {
 		lines = strings.Split(strings.TrimSpace(err.Error()), "\n")
 	}
 	for i, line := range lines {
-		lines[i] = cli.Message(textfile.Shorten(line))
+		lines[i] = e.printable(line)
 	}
 	fmt.Fprintf(e.Stderr, "clusterluck: %s\n", strings.Join(lines, "\n"))
 	if code == cli.ExitUsage {

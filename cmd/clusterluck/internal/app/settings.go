@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 )
 
@@ -26,7 +27,7 @@ func (e *Env) ReadConfig() (*settings.Config, error) {
 	}
 	file, err := settings.Read(path, must)
 	if err != nil {
-		return nil, cli.Usagef("%w", err)
+		return nil, cli.Usagef("%s", database.Redact(err.Error(), []string{path})) // no Finder has seen the path
 	}
 	return file, nil
 }

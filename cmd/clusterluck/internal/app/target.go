@@ -164,7 +164,8 @@ func (e *Env) connect(ctx context.Context, tool client.Tool) (*client.Client, er
 	if e.AnyReplica() {
 		return tool.DialReplica(ctx)
 	}
-	return tool.Dial(ctx, e.Target.Addr())
+	c, err := tool.Dial(ctx, e.Target.Addr())
+	return c, e.suggestDatabase(err)
 }
 
 // checkInstance warns if the node's ID differs from --instance.
@@ -182,7 +183,7 @@ func (e *Env) tool(ctx context.Context) (t client.Tool, err error) {
 	}
 	cookie, err := e.Target.Cookie()
 	if err != nil {
-		return t, err
+		return t, e.suggestDatabase(err)
 	}
 	if e.Target.Key != "" && e.Finder.Origins["key"] == settings.FromCommandLine {
 		e.Note("--key exposes the cookie in the process list: use --cookie-file instead")

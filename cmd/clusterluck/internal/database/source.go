@@ -4,10 +4,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -21,6 +22,7 @@ import (
 var (
 	errForm = errors.New("invalid database URL: want postgres://USER:PASSWORD@HOST/NAME, mysql://USER:PASSWORD@HOST/NAME, " +
 		"sqlite:FILE, or the data source name of the program's driver")
+	errQuoted   = errors.New("invalid database URL: remove the quotation marks around it")
 	errEscaping = errors.New("invalid database URL: check its port, and percent-encode any of @ / ? # % and space in its password")
 	errPostgres = errors.New("invalid PostgreSQL URL: check its quoting, its parameters, the files that they name, and the PG environment variables")
 	errMySQL    = errors.New("invalid MySQL URL: it must name a database, and have only parameters of go-sql-driver/mysql, such as tls=true")
@@ -28,10 +30,18 @@ var (
 )
 
 var (
-	schemePattern   = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]*)://`)
-	keywordPattern  = regexp.MustCompile(`^[a-z_]+\s*=`)
-	passwordPattern = regexp.MustCompile(`(?i)password\s*=`)
-	userinfoPattern = regexp.MustCompile(`(?s):.+@`)
+	schemePattern  = regexp.MustCompile(`^([a-zA-Z][a-zA-Z0-9+]*)://`)
+	keywordPattern = regexp.MustCompile(`^[a-z_]+\s*=`)
+
+	// mysqlNamePattern matches the start of the address in a data source name of MySQL.
+	mysqlNamePattern = regexp.MustCompile(`@(\w*\(|(tcp[46]?|unix)?/)`)
+
+	// drivePattern matches the path of a URL that names a drive of Windows, as in file:///C:/shop.db.
+	drivePattern = regexp.MustCompile(`^/[a-zA-Z]:[/\\]`)
+
+	// clientPattern matches the parameters that only lib/pq, pgxpool or golang-migrate reads, and that affect
+	// neither the database nor the security of a connection. The drivers would send them to the server as settings.
+	clientPattern = regexp.MustCompile(`^(binary_parameters|disable_prepared_binary_result|fallback_application_name|load_balance_hosts|pool_\w+|x-[\w-]+)$`)
 
 	// foreignPattern matches parameters of other MySQL clients. The driver panics for strict. It would send the
 	// others without TLS, as a statement that the server's error quotes.
@@ -44,12 +54,6 @@ var (
 	// credentialPattern matches the parameters whose values may have an @.
 	credentialPattern = regexp.MustCompile(`[?&](user|password)=[^&]*`)
 )
-
-// HasPassword reports whether text may be, or include, a URL or a data source name with a password.
-func HasPassword(text string) bool {
-	text = strings.TrimPrefix(text, filepath.VolumeName(text))
-	return passwordPattern.MatchString(text) || userinfoPattern.MatchString(schemePattern.ReplaceAllString(text, ""))
-}
 
 // An engine is a type of database.
 type engine string
@@ -68,12 +72,19 @@ func engineOf(source string) engine {
 		return engineSQLite
 	case isURL && (scheme == "postgres" || scheme == "postgresql"), keywordPattern.MatchString(source):
 		return enginePostgres
-	case isURL && (scheme == "mysql" || scheme == "mariadb"), !isURL && strings.Contains(source, "@"):
+	case isURL && (scheme == "mysql" || scheme == "mariadb"):
 		return engineMySQL
 	case isFile(sqlitePath(source)):
 		return engineSQLite
+	case !isURL && !isQuoted(source) && mysqlNamePattern.MatchString(source):
+		return engineMySQL
 	}
 	return ""
+}
+
+// isQuoted reports whether a source has kept its quotation marks, as it does in an env file of Docker.
+func isQuoted(source string) bool {
+	return strings.HasPrefix(source, `"`) || strings.HasPrefix(source, "'")
 }
 
 // newPool returns the pool of a source. It makes no connection.
@@ -103,6 +114,9 @@ func (e engine) newPool(source string) (*sql.DB, error) {
 		}
 		return sql.Open("sqlite", fmt.Sprintf("file:%s?mode=rw&_pragma=busy_timeout(5000)", url.PathEscape(path)))
 	}
+	if isQuoted(source) {
+		return nil, errQuoted
+	}
 	return nil, errForm
 }
 
@@ -118,7 +132,26 @@ func parsePostgres(source string) (*pgx.ConnConfig, error) {
 	if strings.Contains(c.Host, "@") { // the end of a password that has one
 		return nil, errEscaping
 	}
+	if ShowsPassword(c.User) || ShowsPassword(c.Database) { // as in dbname=URL, which only psql expands
+		return nil, errPostgres
+	}
+	maps.DeleteFunc(c.RuntimeParams, isClientParameter)
+	suitPoolers(c)
 	return c, nil
+}
+
+func isClientParameter(name, _ string) bool { return clientPattern.MatchString(name) }
+
+// suitPoolers replaces the modes that need a prepared statement to outlast a round trip, and so fail behind
+// PgBouncer. The URL of a program with another driver cannot say that there is a pooler.
+func suitPoolers(c *pgx.ConnConfig) {
+	if c.DefaultQueryExecMode == pgx.QueryExecModeExec || c.DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol {
+		return
+	}
+	// Unlike those two, this mode reads binary results, and so works with any bytea_output.
+	const descriptions = 512 // the default of pgx, which the URL may have changed to none
+	c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
+	c.DescriptionCacheCapacity = descriptions
 }
 
 func parseMySQL(source string) (*mysql.Config, error) {
@@ -148,6 +181,7 @@ func parseMySQLName(name string) (*mysql.Config, error) {
 	if err != nil || c.DBName == "" || strings.Contains(c.DBName, "@") {
 		return nil, errMySQL
 	}
+	maps.DeleteFunc(c.Params, isClientParameter)
 	switch c.Net {
 	case "tcp", "tcp4", "tcp6", "unix":
 		return c, nil
@@ -164,13 +198,24 @@ func hasStrayAt(source string) bool {
 }
 
 // sqlitePath returns the file of a source. Its parameters depend on the program's driver, and are ignored.
-func sqlitePath(source string) string {
+func sqlitePath(source string) string { return sqlitePathOn(runtime.GOOS, source) }
+
+func sqlitePathOn(goos, source string) string {
 	path, _, _ := strings.Cut(source, "?")
 	switch scheme, rest, _ := strings.Cut(path, ":"); scheme {
 	case "sqlite", "sqlite3":
-		return strings.TrimPrefix(rest, "//")
+		path = strings.TrimPrefix(rest, "//")
 	case "file":
-		path, _ = url.PathUnescape(strings.TrimPrefix(rest, "//")) // an empty path is no file
+		path = strings.TrimPrefix(rest, "//")
+		if strings.HasPrefix(rest, "//localhost/") { // the only host that SQLite accepts
+			path = strings.TrimPrefix(path, "localhost")
+		}
+		if unescaped, err := url.PathUnescape(path); err == nil { // SQLite keeps a % that starts no escape
+			path = unescaped
+		}
+	}
+	if goos == "windows" && drivePattern.MatchString(path) {
+		return path[1:]
 	}
 	return path
 }

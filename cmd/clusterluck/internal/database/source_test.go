@@ -3,6 +3,8 @@ package database
 import (
 	"fmt"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -25,7 +27,8 @@ func fieldsOf(source string) (shown, password string) {
 	case engineSQLite:
 		return "sqlite " + sqlitePath(source), ""
 	}
-	return errForm.Error(), ""
+	_, err := engineOf(source).newPool(source)
+	return err.Error(), ""
 }
 
 func TestSources(t *testing.T) {
@@ -56,13 +59,78 @@ func TestSources(t *testing.T) {
 		"u@/d?strict=true":                errMySQL.Error(),
 		"mysql://u:SECRET@h":              errMySQL.Error(),
 		"u:a@/SECRET@tcp(h)":              errMySQL.Error(),
-		`"postgres://u:SECRET@h:5432/d"`:  errMySQL.Error(),
+		`"postgres://u:SECRET@h:5432/d"`:  errQuoted.Error(),
+		"'u:SECRET@tcp(h)/d'":             errQuoted.Error(),
+		"jdbc:postgresql://u:SECRET@h/d":  errForm.Error(),
+		"postgres:/u:SECRET@h/d":          errForm.Error(),
+		"u:SECRET@h:5432/d":               errForm.Error(),
+		"dbname=postgres://u:SECRET@h/d":  errPostgres.Error(),
 	} {
 		if got, _ := fieldsOf(source); got != want {
 			t.Errorf("%s: got %q, want %q", source, got, want)
 		}
 		if got, want := HasPassword(source), strings.Contains(source, "SECRET"); got != want {
 			t.Errorf("HasPassword(%q) = %v", source, got)
+		}
+	}
+}
+
+func TestOnlySettingsReachTheServer(t *testing.T) {
+	for _, source := range []string{
+		"postgres://h/d?search_path=shop&binary_parameters=yes&pool_max_conns=9&x-migrations-table=m",
+		"host=h search_path=shop binary_parameters=yes pool_min_conns=1",
+	} {
+		c, err := parsePostgres(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name := range c.RuntimeParams { // the PG environment variables can add others
+			if name != "search_path" && strings.Contains(source, name) {
+				t.Errorf("%s: the server gets %s", source, name)
+			}
+		}
+		if c.RuntimeParams["search_path"] != "shop" {
+			t.Errorf("%s: the server does not get search_path", source)
+		}
+	}
+}
+
+func TestSQLitePaths(t *testing.T) {
+	for _, tt := range []struct{ goos, source, want string }{
+		{"windows", `C:\data\x.db`, `C:\data\x.db`},
+		{"windows", `sqlite:C:\data\x.db?_txlock=immediate`, `C:\data\x.db`},
+		{"windows", `file:C:\100% x.db`, `C:\100% x.db`},
+		{"windows", "file:///C:/my%20data/x.db", "C:/my data/x.db"},
+		{"windows", "file://localhost/c:/x.db", "c:/x.db"},
+		{"windows", "sqlite:///C:/x.db", "C:/x.db"},
+		{"windows", "sqlite://C:/x.db", "C:/x.db"},
+		{"linux", "file:///C:/x.db", "/C:/x.db"},
+		{"linux", "file://localhost/x.db", "/x.db"},
+	} {
+		if got := sqlitePathOn(tt.goos, tt.source); got != tt.want {
+			t.Errorf("%s on %s: got %q, want %q", tt.source, tt.goos, got, tt.want)
+		}
+	}
+}
+
+// The home directory of a domain user has an @.
+func TestSQLiteFileOpensInEveryForm(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "ann@corp shop.db")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	uri := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
+	for _, source := range []string{path, "sqlite:" + path, "file:" + path, uri.String()} {
+		if HasPassword(source) {
+			t.Errorf("%s seems to have a password", source)
+		}
+		pool, err := engineOf(source).newPool(source)
+		if err == nil {
+			err = pool.PingContext(t.Context())
+			pool.Close()
+		}
+		if err != nil {
+			t.Errorf("%s: %v", source, err)
 		}
 	}
 }

@@ -144,6 +144,7 @@ type Finder struct {
 	Section string // the command, whose section overrides the top level
 	Here    bool   // the command runs a local node, so contexts do not apply
 	Origins map[string]Origin
+	Found   map[string]string // the values from the environment and the file, even an invalid one, by flag
 
 	levels map[string]int // the precedence of each flag's value
 }
@@ -159,6 +160,7 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 		f.Origins = make(map[string]Origin)
 	}
 	f.levels = make(map[string]int)
+	f.Found = make(map[string]string)
 	section, err := f.Config.section(f.Section)
 	if err != nil {
 		return fmt.Errorf("config file %s: %w", f.Config.Path, err)
@@ -205,6 +207,7 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 }
 
 func (f *Finder) set(flags *pflag.FlagSet, flag *pflag.Flag, value string, from Origin, level int) error {
+	f.Found[flag.Name] = value
 	if err := flags.Set(flag.Name, value); err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}

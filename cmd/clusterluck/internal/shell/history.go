@@ -81,7 +81,7 @@ func secret(text string) bool {
 	if strings.HasPrefix(text, " ") || strings.Contains(text, "clk1-") {
 		return true
 	}
-	if strings.Contains(text, "--d") && database.HasPassword(text) {
+	if database.ShowsPassword(text) || strings.Contains(text, "--d") && database.HasPassword(text) {
 		return true
 	}
 	for word := range strings.FieldsSeq(strings.NewReplacer(`"`, "", `'`, "", `\`, "").Replace(text)) {

@@ -6,6 +6,7 @@ func TestHistoryOmitsDatabasePasswords(t *testing.T) {
 	for line, want := range map[string]bool{
 		"check --database postgres://u:p@h/d":  true,
 		"check --database='host=h password=p'": true,
+		"check postgres://u:p@h/d":             true,
 		"check --database-file prod.url":       false,
 		"entity get user id:a@example.com":     false,
 	} {
