@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/membership/service"
 )
@@ -52,6 +53,7 @@ type splitSituation struct {
 	stopped   []splitRole
 	separated bool // the two cannot reach each other
 	refusing  bool // neither accepts any connection
+	noNetwork bool // both declare that they have no network
 }
 
 var splitSituations = map[string]splitSituation{
@@ -61,6 +63,7 @@ var splitSituations = map[string]splitSituation{
 	"both_stopped":   {stopped: []splitRole{webRole, workerRole}},
 	"separated":      {separated: true},
 	"unreachable":    {separated: true, refusing: true},
+	"no_network":     {separated: true, refusing: true, noNetwork: true},
 }
 
 // A splitService is a web process and a worker on one store, and their operator.
@@ -92,19 +95,11 @@ func (s *splitService) start(r splitRole) {
 	replica := testenv.Must(service.Start(s.Context(), opened, service.Config{
 		Kinds: []service.Kind{service.Host(r.entityKind(s.store, &s.repaired))},
 		Node:  membership.Config{Addr: r.host + ":7022", Network: s.network.Host(r.host), Logger: slog.New(slog.NewTextHandler(s, nil))},
+
+		NoNetwork: s.noNetwork,
 	}))
 	s.Cleanup(func() { replica.Close() })
 	s.running[r] = replica
-}
-
-// try runs a command whose exit code is not known in advance.
-func (s *splitService) try(line string) (output string, code int) {
-	var out strings.Builder
-	code = execute(s.Context(), &app.Env{
-		Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Network: s.host, Args: strings.Fields(line),
-		Getenv: func(name string) string { return s.env[name] },
-	})
-	return out.String(), code
 }
 
 func (s *splitService) pending(r splitRole) []entity.Pending {
@@ -121,6 +116,7 @@ func (s *splitService) enqueue(r splitRole, key string, n int) {
 func (d *desk) operateSplit(store entity.Store, situation splitSituation) {
 	s := &splitService{desk: d, splitSituation: situation, store: store, running: make(map[splitRole]*service.App)}
 	roles := []splitRole{webRole, workerRole}
+	defer s.explainFailure(roles)
 	s.arrange(roles)
 	s.inspect(roles)
 	s.upgrade()
@@ -139,12 +135,25 @@ func (d *desk) operateSplit(store entity.Store, situation splitSituation) {
 			s.run(want, "entity get "+r.kind+" "+key)
 		}
 	}
-	if !s.separated {
+	if !s.separated || s.noNetwork {
 		s.await("a healthy service", func() bool {
 			_, code := s.try("check")
 			return code == cli.ExitOK
 		})
 	}
+}
+
+// explainFailure prints the queues and the replicas' log if the test has failed.
+func (s *splitService) explainFailure(roles []splitRole) {
+	if !s.Failed() {
+		return
+	}
+	for _, r := range roles {
+		s.Logf("the queue of %s: %+v", r.kind, s.pending(r))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Log(s.log.String())
 }
 
 // arrange leaves two states and five parked messages of each kind, in a store of the old format.
@@ -305,7 +314,7 @@ func (s *splitService) useHosts(roles []splitRole) {
 		s.network.Allow(webRole.host)
 		s.network.Allow(workerRole.host)
 	}
-	if !s.separated || s.refusing {
+	if !s.separated || s.refusing && !s.noNetwork {
 		s.run(cli.ExitOK, "wait --nodes 2 --agree --timeout 2m\nwait --settled")
 	}
 	for _, r := range roles {
@@ -352,6 +361,79 @@ func TestCommandsWhileTheWorkerIsCutOff(t *testing.T) {
 		s.erase(workerRole)
 		s.run(cli.ExitOK, "entity upgrade-store", "now have the current format")
 	})
+}
+
+// A replica without a network still listens, so a command on its machine reaches it.
+func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
+	for name, refusing := range map[string][]string{"none in reach": {"web", "worker", "extra"}, "web in reach": {"worker", "extra"}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(time.Minute) })
+				path := filepath.Join(t.TempDir(), "shop.db")
+				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
+				for _, host := range refusing {
+					s.network.Host(host)
+					s.network.Refuse(host)
+				}
+				s.noNetwork = true
+				s.run(cli.ExitDegraded, "check", "0 of 0")
+				s.start(webRole)
+				s.start(workerRole)
+				time.Sleep(time.Minute)
+				s.run(cli.ExitOK, "check", "@worker:7022 is running without a network")
+				s.run(cli.ExitOK, "check -o ndjson", `"degraded":false`)
+
+				s.enqueue(workerRole, "invoice-1", -1)
+				time.Sleep(time.Minute)
+				s.run(cli.ExitDegraded, "check", "kind payment: 1 parked message")
+				s.run(cli.ExitOK, "entity drop payment --to invoice-1")
+				time.Sleep(time.Minute)
+				s.run(cli.ExitOK, "check")
+
+				extra := splitRole{"extra", "report"}
+				s.noNetwork = false
+				s.start(extra)
+				s.run(cli.ExitDegraded, "check", "@extra:7022 uses this database, but cannot be reached")
+				s.running[extra].Close()
+				s.run(cli.ExitOK, "check")
+
+				// A replica that has lost the database renews nothing, like one that has died.
+				db := testenv.Must(sql.Open("sqlite", path))
+				s.store = testenv.Must(sqlitestore.New(t.Context(), db, sqlitestore.Config{}))
+				s.noNetwork = true
+				s.start(extra)
+				time.Sleep(time.Second)
+				db.Close()
+				s.run(cli.ExitDegraded, "check", "@extra:7022 has died")
+			})
+		})
+	}
+}
+
+// A host learns late of a decision that was written to the store, and an idle one never learns of a pause.
+func TestImportKeepsAnOperatorsDecisionThatOnlyTheStoreHas(t *testing.T) {
+	for _, decision := range []string{"pause", "resume"} {
+		t.Run(decision, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(time.Minute) })
+				path := filepath.Join(t.TempDir(), "shop.db")
+				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
+				s.start(workerRole)
+				if decision == "resume" {
+					s.run(cli.ExitOK, "entity pause payment")
+				}
+				time.Sleep(time.Second)
+				s.network.Refuse(workerRole.host)
+				s.run(cli.ExitOK, "entity "+decision+" payment", "using the database directly")
+				s.network.Allow(workerRole.host)
+				s.run(cli.ExitOK, "entity import payment "+s.file(`{"kind":"payment","key":"imported","state":1}`))
+				time.Sleep(time.Minute)
+				if out := s.run(cli.ExitOK, "entity kinds"); strings.Contains(out, "paused") != (decision == "pause") {
+					t.Errorf("the import has undone the %s: %s", decision, out)
+				}
+			})
+		})
+	}
 }
 
 // stopWorker starts a kind on web, and stops another on worker that has parked a message to the key invoice-1.

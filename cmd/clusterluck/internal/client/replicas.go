@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -21,7 +23,7 @@ const dialSpread = 250 * time.Millisecond
 // DialReplica connects to the first replica of the Tool's database that answers. The error wraps
 // [ErrNoReplica], and names the addresses.
 func (t Tool) DialReplica(ctx context.Context) (*Client, error) {
-	replicas := t.Database.Guest.Replicas()
+	replicas := networkedFirst(t.Database.Guest)
 	if len(replicas) == 0 {
 		return nil, cli.Errorf(cli.ExitUnreachable, "%w: none is registered in the database", ErrNoReplica)
 	}
@@ -56,6 +58,20 @@ func (t Tool) DialReplica(ctx context.Context) (*Client, error) {
 	}
 	slices.Sort(failures)
 	return nil, cli.Errorf(cli.ExitUnreachable, "%w: tried %s", ErrNoReplica, strings.Join(slices.Compact(failures), ", "))
+}
+
+// networkedFirst returns the replicas in the order of dialing. One without a network knows only itself.
+func networkedFirst(g *service.Guest) []membership.Replica {
+	var networked, others []membership.Replica
+	noNetwork := g.NoNetwork()
+	for _, r := range g.Replicas() {
+		if slices.Contains(noNetwork, r.ID) {
+			others = append(others, r)
+		} else {
+			networked = append(networked, r)
+		}
+	}
+	return append(networked, others...)
 }
 
 func briefCause(err error) string {

@@ -35,11 +35,15 @@ type checkReply struct {
 
 	EvictionBlocked string `json:"eviction_blocked,omitempty"` // the reason that one member gives
 
-	UnreachableReplicas []string `json:"unreachable_replicas,omitempty"` // of the store, as ID@host:port
+	// These list registered replicas outside the ring, as ID@host:port.
+	UnreachableReplicas []string `json:"unreachable_replicas,omitempty"`
+	NoNetworkReplicas   []string `json:"no_network_replicas,omitempty"`
+	DeadReplicas        []string `json:"dead_replicas,omitempty"`
 
 	StoreError string `json:"store_error,omitempty"` // the reason that the command could not read the queues
 
-	members []membership.Member // as the connected node lists them
+	members   []membership.Member // as the connected node lists them
+	deadHosts map[string]int      // counts DeadReplicas by kind
 }
 
 // A restart says whether a member can restart now.
@@ -69,7 +73,8 @@ has a store and another host. At least --min-members others must remain. A progr
 it stops needs only wait --settled.
 
 With --database, check also reads the queues and the format from the store. If no replica can be
-reached, it reports from the database which replicas are running, and exits 6.`,
+reached, it reports from the database which replicas are running, and exits 6. A running replica
+that has declared that it has no network need not be reached.`,
 		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -140,8 +145,12 @@ func (r *checkReply) census() (c report.Census) {
 	return c
 }
 
+func (r *checkReply) hasNode(id string) bool {
+	return slices.ContainsFunc(r.Nodes, func(w *report.Witness) bool { return w.ID == id })
+}
+
 func (r *checkReply) judgeRestart(node string) error {
-	if !slices.ContainsFunc(r.Nodes, func(w *report.Witness) bool { return w.ID == node }) {
+	if !r.hasNode(node) {
 		return report.NoMember(node)
 	}
 	risks := append([]string{}, r.census().RestartRisks(node)...)
@@ -280,6 +289,9 @@ func (r checkReply) sentence() string {
 	if len(r.UnreachableReplicas) > 0 {
 		text += "; some replicas cannot be reached"
 	}
+	if len(r.DeadReplicas) > 0 {
+		text += "; some replicas have died"
+	}
 	if r.EvictionBlocked != "" {
 		text += "; eviction is blocked"
 	}
@@ -334,8 +346,8 @@ func writeCheck(e *app.Env, w io.Writer, r checkReply) error {
 	if r.StoreError != "" {
 		fmt.Fprintf(&notes, "the queues of the database are unknown: %s\n", cli.Line(r.StoreError))
 	}
-	for _, name := range r.UnreachableReplicas {
-		fmt.Fprintf(&notes, "replica %s uses this database, but cannot be reached\n", cli.Line(name))
+	for _, line := range r.replicaNotes() {
+		fmt.Fprintln(&notes, line)
 	}
 	r.writeEntityNotes(&notes)
 	report.AddWeights(grid, weights)

@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -25,80 +26,134 @@ type storeCheck struct {
 // renewalWait is the time that service.Guest.Running takes if a replica has died.
 const renewalWait = 7 * time.Second
 
-// checkStore reports the replicas and the queues as the store has them. The result is always degraded,
-// because the store cannot show that the replicas agree.
+// The states of a registered replica that is no member of the checked ring.
+const (
+	replicaDead        = "has died, or cannot write the database"
+	replicaUnreachable = "uses this database, but cannot be reached"
+	replicaNoNetwork   = "is running without a network"
+)
+
+// checkStore reports the replicas and the queues as the store has them. The store cannot show that replicas
+// agree, so the result is degraded unless all have declared that they have no network.
 func checkStore(ctx context.Context, e *app.Env, db *database.DB, format cli.Format) error {
+	r := storeCheck{FromStore: true, Running: []string{}}
+	replicas, err := r.addOutsiders(ctx, e, db)
+	if err != nil {
+		return err
+	}
+	if err := r.addQueues(ctx, e, db); err != nil {
+		return err
+	}
+	r.Nodes = append([]*report.Witness{}, replicas...)
+	for _, w := range replicas {
+		if !slices.Contains(r.DeadReplicas, w.ID+"@"+w.Addr) {
+			r.Running = append(r.Running, w.ID)
+		}
+	}
+	r.Degraded = r.Degraded || len(r.Running) == 0
+	if err := format.Answer(e.Stdout, r, r.write); err != nil {
+		return err
+	}
+	if len(r.NoNetworkReplicas) == 0 {
+		return cli.Errorf(cli.ExitDegraded, "no replica responded")
+	}
+	return r.exitError("")
+}
+
+// addStore adds the facts that the database has, and that the members may lack.
+func (r *checkReply) addStore(ctx context.Context, e *app.Env, db *database.DB) {
+	var err error
+	outside := func(replica membership.Replica) bool { return !r.hasNode(replica.ID) }
+	// Members report the replicas that they should reach, and no others.
+	if len(db.Guest.NoNetwork()) > 0 && slices.ContainsFunc(db.Guest.Replicas(), outside) {
+		_, err = r.addOutsiders(ctx, e, db)
+	}
+	if err == nil {
+		err = r.addQueues(ctx, e, db)
+	}
+	if err != nil { // the members' reports are still worth printing
+		r.StoreError = err.Error()
+		r.Degraded = true
+	}
+}
+
+// addOutsiders judges the registered replicas that r.Nodes lacks by their renewals, and returns them.
+func (r *checkReply) addOutsiders(ctx context.Context, e *app.Env, db *database.DB) (outsiders []*report.Witness, _ error) {
 	// The wait for renewals does not depend on the database's speed, so it does not count toward --timeout.
 	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout+renewalWait)
 	defer cancel()
 	running, err := db.Guest.Running(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	kinds, oldFormat, err := readStore(ctx, db)
+	noNetwork := db.Guest.NoNetwork()
+	r.deadHosts = make(map[string]int)
+	for _, replica := range db.Guest.Replicas() {
+		if r.hasNode(replica.ID) {
+			continue
+		}
+		w := report.NewWitness(replica.ID, replica.Addr)
+		name := w.ID + "@" + w.Addr
+		switch {
+		case !slices.Contains(running, w.ID):
+			w.Error = replicaDead
+			r.DeadReplicas = append(r.DeadReplicas, name)
+			for _, kind := range replica.Kinds {
+				r.deadHosts[kind]++
+			}
+		case slices.Contains(noNetwork, w.ID):
+			r.NoNetworkReplicas = append(r.NoNetworkReplicas, name)
+		default:
+			w.Error = replicaUnreachable
+			if !slices.Contains(r.UnreachableReplicas, name) {
+				r.UnreachableReplicas = append(r.UnreachableReplicas, name)
+			}
+		}
+		r.Degraded = r.Degraded || w.Error != ""
+		outsiders = append(outsiders, w)
+	}
+	return outsiders, nil
+}
+
+// addQueues replaces the diagnosis with one that includes the queues and the format of the store.
+func (r *checkReply) addQueues(ctx context.Context, e *app.Env, db *database.DB) error {
+	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+	defer cancel()
+	admin := entity.StoreAdmin{Store: db.Store}
+	kinds, err := admin.Stats(ctx)
 	if err != nil {
 		return err
 	}
-	r := storeCheck{FromStore: true, Running: append([]string{}, running...), checkReply: checkReply{Degraded: true, Nodes: []*report.Witness{}}}
-	hosts := make(map[string]int) // the running replicas, by kind
-	for _, replica := range db.Guest.Replicas() {
-		w := report.NewWitness(replica.ID, replica.Addr)
-		w.Error = "has died, or cannot write the database"
-		if slices.Contains(running, replica.ID) {
-			w.Error = "uses this database, but cannot be reached"
-			for _, kind := range replica.Kinds {
-				hosts[kind]++
-			}
-			r.UnreachableReplicas = append(r.UnreachableReplicas, w.ID+"@"+w.Addr)
-		}
-		r.Nodes = append(r.Nodes, w)
-	}
-	for i, k := range kinds {
-		kinds[i].Replicas = hosts[k.Kind] // the store also counts those that have died
-	}
-	r.diagnoseStore(kinds, oldFormat)
-	if err := format.Answer(e.Stdout, r, r.write); err != nil {
+	oldFormat, err := admin.NeedsUpgrade(ctx)
+	if err != nil {
 		return err
 	}
-	return cli.Errorf(cli.ExitDegraded, "no replica responded")
-}
-
-// addStore adds the facts that the database has, and that the members may lack.
-func (r *checkReply) addStore(ctx context.Context, e *app.Env, db *database.DB) {
-	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
-	defer cancel()
-	kinds, oldFormat, err := readStore(ctx, db)
-	if err != nil { // the members' reports are still worth printing
-		r.StoreError = err.Error()
-		r.Degraded = true
-		return
+	for i, k := range kinds {
+		kinds[i].Replicas = max(k.Replicas-r.deadHosts[k.Kind], 0) // the store also counts those that have died
 	}
-	r.diagnoseStore(kinds, oldFormat)
-}
-
-func readStore(ctx context.Context, db *database.DB) (kinds []entity.Stats, oldFormat bool, err error) {
-	admin := entity.StoreAdmin{Store: db.Store}
-	if kinds, err = admin.Stats(ctx); err != nil {
-		return nil, false, err
-	}
-	oldFormat, err = admin.NeedsUpgrade(ctx)
-	return kinds, oldFormat, err
-}
-
-// diagnoseStore replaces the diagnosis with one that includes the results of readStore.
-func (r *checkReply) diagnoseStore(kinds []entity.Stats, oldFormat bool) {
 	r.Diagnosis = r.census().WithStore(kinds).Diagnose(r.members)
 	if oldFormat {
 		r.AddOldFormat()
 	}
+	return nil
+}
+
+// replicaNotes describes the registered replicas that are no members.
+func (r *checkReply) replicaNotes() (lines []string) {
+	note := func(names []string, state string) {
+		for _, name := range names {
+			lines = append(lines, fmt.Sprintf("replica %s %s", cli.Line(name), state))
+		}
+	}
+	note(r.DeadReplicas, replicaDead)
+	note(r.UnreachableReplicas, replicaUnreachable)
+	note(r.NoNetworkReplicas, replicaNoNetwork)
+	return lines
 }
 
 func (r storeCheck) write(w io.Writer) error {
 	lines := []string{fmt.Sprintf("the database shows %d of %s running", len(r.Running), cli.Count(len(r.Nodes), "registered replica"))}
-	for _, n := range r.Nodes {
-		lines = append(lines, fmt.Sprintf("replica %s %s", cli.Line(n.ID+"@"+n.Addr), n.Error))
-	}
-	lines = append(lines, r.Notes()...)
+	lines = slices.Concat(lines, r.replicaNotes(), r.Notes())
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
 }
