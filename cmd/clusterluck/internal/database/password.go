@@ -37,7 +37,9 @@ func HasPassword(text string) bool {
 	if isFile(sqlitePath(text)) { // its path may have a colon and an @
 		return false
 	}
-	text = strings.TrimPrefix(text, filepath.VolumeName(text))
+	if filepath.IsAbs(text) { // otherwise a letter and a colon are a user, not a drive
+		text = strings.TrimPrefix(text, filepath.VolumeName(text))
+	}
 	return userinfoPattern.MatchString(schemePattern.ReplaceAllString(text, ""))
 }
 
