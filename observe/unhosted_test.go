@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -32,7 +33,7 @@ func TestQueueOfAKindWithoutAHostHasItsOwnSeries(t *testing.T) {
 		start(web, entity.Method[int, int]{Kind: "order", Name: "place"})
 		payments := start(worker, collect)
 		must(collect.Enqueue(t.Context(), store, "parked", 0))
-		time.Sleep(10 * time.Second)
+		elapse(10 * time.Second)
 		payments.Close()
 		must(collect.Enqueue(t.Context(), store, "waiting", 0))
 		must(entity.StoreAdmin{Store: store}.Pause(t.Context(), "payment"))
@@ -40,7 +41,7 @@ func TestQueueOfAKindWithoutAHostHasItsOwnSeries(t *testing.T) {
 		must(remind.EnqueueAt(t.Context(), store, "delayed", 0, time.Now().Add(time.Hour)))
 		must(entity.StoreAdmin{Store: store}.Pause(t.Context(), "reminder"))
 
-		time.Sleep(30 * time.Second)
+		elapse(30 * time.Second)
 		scrape(t, observe.NewCollector(web)).check(t, samples{
 			"entity_parked{kind=payment}": 1, "entity_messages{kind=payment}": 1, "entity_paused{kind=payment}": 1,
 			"entity_parked{kind=order}": 0, "entity_messages{kind=order}": 0, "entity_paused{kind=order}": 0,
@@ -48,9 +49,15 @@ func TestQueueOfAKindWithoutAHostHasItsOwnSeries(t *testing.T) {
 		})
 
 		start(worker, collect)
-		time.Sleep(30 * time.Second)
+		elapse(30 * time.Second)
 		if _, stale := scrape(t, observe.NewCollector(web))["entity_parked{kind=payment}"]; stale {
 			t.Error("the web node still reports the kind, although that has a host again")
 		}
 	})
+}
+
+// elapse advances the fake clock, and lets all goroutines react. It panics outside a bubble.
+func elapse(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
 }

@@ -198,7 +198,7 @@ func newSQLiteStore(t *testing.T, path string) entity.Store {
 
 func TestOperatorNeedsOnlyTheSQLiteFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 		path := filepath.Join(t.TempDir(), "100% a#b.db")
 		newDesk(t, "sqlite:"+path).operate(newSQLiteStore(t, path))
 	})
@@ -206,7 +206,7 @@ func TestOperatorNeedsOnlyTheSQLiteFile(t *testing.T) {
 
 func TestCheckWaitsForRenewalsBeyondAShortTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 		path := filepath.Join(t.TempDir(), "production.db")
 		d := newDesk(t, path+".copy")
 		new(mailer).start(d, "a", newSQLiteStore(t, path))
@@ -269,7 +269,7 @@ func TestDatabasePasswordStaysSecret(t *testing.T) {
 // Errors quote, escape, split and shorten their input.
 func TestMisplacedDatabaseURLShowsNoPartOfItsPassword(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 		path := filepath.Join(t.TempDir(), "shop.db")
 		d := newDesk(t, path)
 		new(mailer).start(d, "a", newSQLiteStore(t, path))

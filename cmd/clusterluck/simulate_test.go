@@ -5,6 +5,7 @@ import (
 	"os/signal"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -33,4 +34,10 @@ func simulate(t *testing.T, test func(*testing.T)) {
 		})
 		test(t)
 	})
+}
+
+// elapse advances the fake clock, and lets all goroutines react. It panics outside a bubble.
+func elapse(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
 }

@@ -334,11 +334,13 @@ func (s *splitService) useHosts(roles []splitRole) {
 func TestCommandsOfASplitServiceOnSQLite(t *testing.T) {
 	for name, situation := range splitSituations {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "worker_stopped" {
-				t.Skip("too slow for -short")
+			if testing.Short() {
+				if name != "worker_stopped" {
+					t.Skip("too slow for -short")
+				}
 			}
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the hosts' timers end
+				t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 				path := filepath.Join(t.TempDir(), "shop.db")
 				newDesk(t, "sqlite:"+path).operateSplit(newSQLiteStore(t, path), situation)
 			})
@@ -349,13 +351,13 @@ func TestCommandsOfASplitServiceOnSQLite(t *testing.T) {
 // The web process lists the worker as a member that is down, but the worker still uses the store.
 func TestCommandsWhileTheWorkerIsCutOff(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) })
+		t.Cleanup(func() { elapse(time.Minute) })
 		path := filepath.Join(t.TempDir(), "shop.db")
 		s := &splitService{desk: newDesk(t, "sqlite:"+path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 		s.arrange([]splitRole{webRole, workerRole})
 		s.network.Cut(workerRole.host, webRole.host)
 		s.network.Cut(workerRole.host, "desk")
-		time.Sleep(15 * time.Second)
+		elapse(15 * time.Second)
 		s.run(cli.ExitDegraded, "check", "kind payment: 5 parked messages")
 		s.repairQueue(workerRole)
 		s.erase(workerRole)
@@ -368,7 +370,7 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 	for name, refusing := range map[string][]string{"none in reach": {"web", "worker", "extra"}, "web in reach": {"worker", "extra"}} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Minute) })
+				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 				for _, host := range refusing {
@@ -379,15 +381,15 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 				s.run(cli.ExitDegraded, "check", "0 of 0")
 				s.start(webRole)
 				s.start(workerRole)
-				time.Sleep(time.Minute)
+				elapse(time.Minute)
 				s.run(cli.ExitOK, "check", "@worker:7022 is running without a network")
 				s.run(cli.ExitOK, "check -o ndjson", `"degraded":false`)
 
 				s.enqueue(workerRole, "invoice-1", -1)
-				time.Sleep(time.Minute)
+				elapse(time.Minute)
 				s.run(cli.ExitDegraded, "check", "kind payment: 1 parked message")
 				s.run(cli.ExitOK, "entity drop payment --to invoice-1")
-				time.Sleep(time.Minute)
+				elapse(time.Minute)
 				s.run(cli.ExitOK, "check")
 
 				extra := splitRole{"extra", "report"}
@@ -402,7 +404,7 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 				s.store = testenv.Must(sqlitestore.New(t.Context(), db, sqlitestore.Config{}))
 				s.noNetwork = true
 				s.start(extra)
-				time.Sleep(time.Second)
+				elapse(time.Second)
 				db.Close()
 				s.run(cli.ExitDegraded, "check", "@extra:7022 has died")
 			})
@@ -415,19 +417,19 @@ func TestImportKeepsAnOperatorsDecisionThatOnlyTheStoreHas(t *testing.T) {
 	for _, decision := range []string{"pause", "resume"} {
 		t.Run(decision, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Minute) })
+				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 				s.start(workerRole)
 				if decision == "resume" {
 					s.run(cli.ExitOK, "entity pause payment")
 				}
-				time.Sleep(time.Second)
+				elapse(time.Second)
 				s.network.Refuse(workerRole.host)
 				s.run(cli.ExitOK, "entity "+decision+" payment", "using the database directly")
 				s.network.Allow(workerRole.host)
 				s.run(cli.ExitOK, "entity import payment "+s.file(`{"kind":"payment","key":"imported","state":1}`))
-				time.Sleep(time.Minute)
+				elapse(time.Minute)
 				if out := s.run(cli.ExitOK, "entity kinds"); strings.Contains(out, "paused") != (decision == "pause") {
 					t.Errorf("the import has undone the %s: %s", decision, out)
 				}
@@ -461,7 +463,7 @@ func TestCommandsWithACookieSeeTheQueueOfAStoppedWorker(t *testing.T) {
 		nodes := formRing(t, "web", "worker", "cache")
 		stopWorker(t, nodes[0], nodes[1])
 		hostCounters(t, nodes[2]) // a gateway without a store
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		for _, n := range nodes {
 			script(t, n, cli.ExitDegraded, "check", "kind payment: 1 parked message")
 			script(t, n, cli.ExitOK, "check --restart worker")
@@ -471,10 +473,10 @@ func TestCommandsWithACookieSeeTheQueueOfAStoppedWorker(t *testing.T) {
 			script(t, n, cli.ExitNotFound, "entity pause paymnet")
 		}
 		script(t, nodes[2], cli.ExitOK, "entity pause payment\nentity retry payment --all", "retried 1 row")
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		script(t, nodes[2], cli.ExitDegraded, "check", "paused kinds: payment", "kind payment: 1 undelivered message, and no running host")
 		script(t, nodes[2], cli.ExitOK, "entity erase payment invoice-1", "was erased")
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		script(t, nodes[2], cli.ExitOK, "check")
 	})
 }
