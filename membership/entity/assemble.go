@@ -9,14 +9,14 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
 )
 
 // code is the part of a host that knows the state's type.
 type code interface {
 	actor.Program
-	table.Program
+	keys.Program
 	handoff.Deriver
 	admin.Program
 }
@@ -27,12 +27,12 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	router := n.routes.Router(h.kind)
 	instance := h.mode.instance(n.announcer).WithTimeout(o.timeout)
 	peers := handoff.NewPeers(kernel, h.kind, h.log)
-	alarms := dispatch.NewSchedule()
+	alarms := delivery.NewSchedule()
 
 	h.pause.Resumed = alarms.Wake
 	h.client = &Client{life: context.Background(), router: router}
 	h.profile = hotkeys.NewProfile(instance.StoreID != "")
-	h.table = table.New(h.life, table.Config{
+	h.table = keys.New(h.life, keys.Config{
 		Self: self, Instance: instance, Log: h.log,
 		Pinned: o.pinned, MaxKeys: o.maxKeys, Expire: o.expire, FailoverDelay: o.failoverDelay,
 		Alarms:    alarms,
@@ -54,7 +54,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	h.pause.Recalled = h.scheduler.Recall
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
-		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Records: h.scheduler, Profile: h.profile,
+		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Tasks: h.scheduler, Profile: h.profile,
 		Timeout: o.timeout, DeliveryTimeout: o.deliveryTimeout, ConfirmPause: h.pause.Confirm,
 		Idle: o.idle, HangTimeout: o.hangTimeout, MaxActive: o.maxActive, MaxQueue: o.maxQueue,
 		Pinned: o.pinned, HasInit: o.hasInit, DormantAfterCall: o.dormantAfterCall,
@@ -94,8 +94,8 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 }
 
 // deliveryConfig returns the settings of the host's outbox.
-func (h *Host) deliveryConfig(n *node, o options, alarms *dispatch.Schedule) dispatch.Config {
-	return dispatch.Config{
+func (h *Host) deliveryConfig(n *node, o options, alarms *delivery.Schedule) delivery.Config {
+	return delivery.Config{
 		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
 		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,

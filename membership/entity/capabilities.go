@@ -20,7 +20,7 @@ type capabilities struct {
 	Store // nil in memory mode
 
 	// table is the native queue of one of this module's stores. It is nil for a wrapper and for any other store.
-	table store.Table
+	table store.QueueTable
 
 	// requests is the table of request IDs of such a store, even if a wrapper embeds it. It may be nil.
 	requests store.RequestTable

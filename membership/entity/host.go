@@ -15,10 +15,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/harness"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -46,7 +46,7 @@ type Host struct {
 	// The parts own all state and locks, and are set once, by assemble. docs/internals/architecture.md
 	// describes them.
 	mode      mode
-	table     *table.Table
+	table     *keys.Table
 	pool      *actor.Pool
 	profile   *hotkeys.Profile
 	outbox    outbox.Outbox
@@ -234,7 +234,7 @@ func (h *Host) follow() {
 // discard kills the entities of a closing host, and reports the messages and states that are lost.
 func (h *Host) discard() {
 	if n := h.forwarder.Undelivered(); n > 0 {
-		h.log.Warn("discarded entity messages", "count", n, "cause", table.CauseClosed)
+		h.log.Warn("discarded entity messages", "count", n, "cause", keys.CauseClosed)
 	}
 	h.table.Discard()
 	h.pool.Close()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -197,7 +197,7 @@ type options struct {
 	expire  time.Duration
 	maxKeys int
 
-	deliveryFailed dispatch.FailureFunc // set only by package entitytest
+	deliveryFailed delivery.FailureFunc // set only by package entitytest
 }
 
 // options validates k, and returns its settings.

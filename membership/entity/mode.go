@@ -11,14 +11,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/memory"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/scheduler"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 )
 
 // A mode supplies the parts of a host in which memory mode and store mode differ.
@@ -36,7 +37,7 @@ type mode interface {
 	requests() *store.Requests
 
 	// parts creates the parts. It is called once.
-	parts(t *table.Table, p code, deliveries dispatch.Config) modeParts
+	parts(t *keys.Table, p code, deliveries delivery.Config) modeParts
 
 	// checker creates the part that checks the host's store. It is called once.
 	checker(h health.Host) health.Checker
@@ -79,7 +80,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 			}
 			m.client.Fence.WatchID(own.Backend, "")
 		}
-		m.checked = health.Store{Client: m.client, Identity: own, Records: own, Optional: own}
+		m.checked = health.StoreAccess{Client: m.client, Identity: own, Records: own, Optional: own}
 		m.newOutbox = idleOutbox
 		return m, nil
 	}
@@ -113,17 +114,17 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	}
 	q := newQueue(o.store)
 	m.queue = store.NewQueueClient(q, m.client, o.name)
-	m.checked = health.Store{Client: m.client, Identity: identity, Records: records, Queue: q}
+	m.checked = health.StoreAccess{Client: m.client, Identity: identity, Records: records, Queue: q}
 	m.rows, err = m.openQueue(ctx, o, log)
 	if err != nil {
 		return nil, err
 	}
-	m.newOutbox = func(deliveries dispatch.Config, p *queue.Poller) storeOutbox {
+	m.newOutbox = func(deliveries delivery.Config, p *queue.Poller) storeOutbox {
 		c := scheduler.Config{Config: deliveries, Queue: m.rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
 		if o.store.admin.err == nil {
 			c.Drop = m.queue.Drop
 		}
-		out := outbox.NewStore(c, m.queue, records)
+		out := outbox.NewInStore(c, m.queue, records)
 		store.Listen(c.Life, m.value, o.name, out.Wake)
 		return storeOutbox{out, out, out.Sent}
 	}
@@ -160,10 +161,10 @@ func (memoryMode) format() *store.Format { return nil }
 
 func (memoryMode) requests() *store.Requests { return nil }
 
-func (memoryMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
-	out := dispatch.New(deliveries)
+func (memoryMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeParts {
+	out := memory.New(deliveries)
 	return modeParts{
-		commits:     &commit.Memory{Alarms: deliveries.Schedule, Send: out.Send},
+		commits:     &commit.InMemory{Alarms: deliveries.Schedule, Send: out.Send},
 		outbox:      out,
 		scheduler:   outbox.NoScheduler{},
 		messages:    out,
@@ -185,10 +186,10 @@ type storeMode struct {
 	client    *store.Client
 	queue     *store.QueueClient // nil for a kind without handlers
 	rows      *queue.Queue       // nil for a kind without handlers
-	checked   health.Store
+	checked   health.StoreAccess
 	id        string // of the store; empty for a kind without handlers
-	newOutbox func(dispatch.Config, *queue.Poller) storeOutbox
-	commits   *commit.Store
+	newOutbox func(delivery.Config, *queue.Poller) storeOutbox
+	commits   *commit.InStore
 	monitor   *health.Monitor
 
 	keepRequests time.Duration
@@ -204,8 +205,8 @@ type storeOutbox struct {
 }
 
 // idleOutbox returns the outbox of a kind that has neither messages nor alarms.
-func idleOutbox(c dispatch.Config, _ *queue.Poller) storeOutbox {
-	return storeOutbox{dispatch.New(c), outbox.NoScheduler{}, func([]store.Message) {}}
+func idleOutbox(c delivery.Config, _ *queue.Poller) storeOutbox {
+	return storeOutbox{memory.New(c), outbox.NoScheduler{}, func([]store.Message) {}}
 }
 
 func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
@@ -218,13 +219,13 @@ func (m *storeMode) requests() *store.Requests { return m.requestTable }
 
 func (m *storeMode) storeID() string { return m.id }
 
-func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
+func (m *storeMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeParts {
 	// A kind without handlers joins too, because the polls of other kinds save it its probes.
 	poller := m.pollers.Join(deliveries.Life, m.value, m.client)
 	own := m.newOutbox(deliveries, poller)
 	out := outbox.NewAdopting(own.outbox, deliveries)
 	sharing := &sharingDetector{cluster: deliveries.Routes.Router(deliveries.Kind).Cluster(), log: deliveries.Log}
-	m.commits = &commit.Store{
+	m.commits = &commit.InStore{
 		Life: deliveries.Life, Kind: deliveries.Kind, Client: m.client, StoreID: m.id,
 		KeepRequests: m.keepRequests, Requests: m.requestTable,
 		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: own.sent,

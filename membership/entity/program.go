@@ -80,7 +80,7 @@ func (p *program[S]) admitDelivery(failures int) error {
 	return nil
 }
 
-// Merge implements table.Program.
+// Merge implements keys.Program.
 func (p *program[S]) Merge(key string, here, arrived []byte) (merged []byte, err error) {
 	if p.kind.Merge == nil {
 		return nil, nil
@@ -119,7 +119,7 @@ func (p *program[S]) Schedule(key, encoded string, meta *dedup.Meta) {
 	s.SaveAlarms(meta)
 }
 
-// AlarmOf implements table.Program.
+// AlarmOf implements keys.Program.
 func (p *program[S]) AlarmOf(key, encoded, meta string) store.AlarmTime {
 	m := dedup.Unpack(meta, time.Now())
 	p.Schedule(key, encoded, &m)

@@ -107,8 +107,8 @@ type transaction struct {
 	cluster     *membership.Cluster
 	key, id     string
 	client, seq uint64
-	delivery    *delivery // nil for a call
-	sent        *outgoing // nil until the first Send
+	delivery    *deliveryInfo // nil for a call
+	sent        *outgoing     // nil until the first Send
 
 	deleted, continued, ended bool
 	derivesIDs                bool // the format of the store allows protocol.MessageBody.TxID
@@ -116,8 +116,8 @@ type transaction struct {
 	small                     [11]byte // holds a short result
 }
 
-// A delivery describes the message or the alarm that a transaction handles.
-type delivery struct {
+// A deliveryInfo describes the message or the alarm that a transaction handles.
+type deliveryInfo struct {
 	since   time.Time // when it was sent or became due; zero if that is unknown
 	retries int
 }
@@ -141,14 +141,14 @@ func (t *transaction) begin(ctx context.Context, cluster *membership.Cluster, ke
 	}
 	if inv.Message != "" {
 		t.id = cmp.Or(t.id, hex.EncodeToString(inv.TxID), inv.Message)
-		t.delivery = &delivery{since: protocol.MessageTime(inv.Message), retries: inv.Retries}
+		t.delivery = &deliveryInfo{since: protocol.MessageTime(inv.Message), retries: inv.Retries}
 	}
 }
 
 // beginAlarm makes t the run of the alarm with the given ID, which is due at the given time.
 func (t *transaction) beginAlarm(id string, at time.Time, inv *protocol.Invocation) {
 	t.id = id
-	t.delivery = &delivery{since: at, retries: inv.Retries}
+	t.delivery = &deliveryInfo{since: at, retries: inv.Retries}
 	if at.After(time.UnixMicro(inv.Counted)) {
 		t.delivery.retries = 0 // the key has replaced the alarm whose attempts were counted
 	}

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // A batch is the transaction of some writes to one shard. It first locks their rows, and omits each write
 // that has a conflict or would have to wait. It then writes each table with a few statements.
 type batch struct {
 	conn
-	writes []*storage.Write // those that have not been omitted
+	writes []*sqlbase.Write // those that have not been omitted
 
 	queued, documents presence
 	rejected          map[string]bool // the IDs of the documents that have failed the transaction
@@ -60,7 +60,7 @@ func (b *batch) apply() error {
 }
 
 // needsTime reports whether w stores the server's time, which costs a round trip.
-func needsTime(w *storage.Write) bool {
+func needsTime(w *sqlbase.Write) bool {
 	createsOrDeletes := !w.OmitRecord && (w.Old == 0 || len(w.State) == 0)
 	return createsOrDeletes || len(w.Send) > 0
 }
@@ -90,7 +90,7 @@ func (b *batch) lockStates() error {
 	if err != nil {
 		return err
 	}
-	var kept []*storage.Write
+	var kept []*sqlbase.Write
 	for _, w := range b.writes {
 		lockedVersion := locked[string(w.ID[:])]
 		unlockedVersion := unlocked[string(w.ID[:])]
@@ -127,7 +127,7 @@ func (b *batch) lockDependents() (err error) {
 	if b.documents, err = b.lockExisting(docsTable, documents, skipLocked); err != nil {
 		return err
 	}
-	var kept []*storage.Write
+	var kept []*sqlbase.Write
 	missing := func(r ref) bool { return !b.queued.has(r) }
 	for _, w := range b.writes {
 		switch messages, own := consumed(w), stateRef(w.ID[:]); {
@@ -144,7 +144,7 @@ func (b *batch) lockDependents() (err error) {
 	return nil
 }
 
-func consumed(w *storage.Write) (refs []ref) {
+func consumed(w *sqlbase.Write) (refs []ref) {
 	for _, id := range w.Consume {
 		refs = append(refs, ref{id: id, home: string(w.ID[:])})
 	}
@@ -194,8 +194,8 @@ func (b *batch) writeStates(now int64) error {
 	switch err := b.insert(statesTable, created, ""); {
 	case number(err) == duplicateEntry:
 		return errRaced
-	case storage.AsLock(err) != nil:
-		storage.AsLock(err).NewStates = true
+	case sqlbase.AsLock(err) != nil:
+		sqlbase.AsLock(err).NewStates = true
 		return err
 	case err != nil:
 		return err
@@ -239,7 +239,7 @@ func (b *batch) writeQueue(now int64) error {
 	for _, w := range b.writes {
 		removed = append(removed, consumed(w)...)
 		for _, m := range w.Send {
-			created, due := storage.SentTimes(&m, now)
+			created, due := sqlbase.SentTimes(&m, now)
 			sent = append(sent, queueValues(queueRef(&m), &m, 0, created, due))
 		}
 		if !w.SetAlarm {
@@ -247,7 +247,7 @@ func (b *batch) writeQueue(now int64) error {
 		}
 		switch alarm := alarmRef(string(w.ID[:])); {
 		case !w.Alarm.IsZero():
-			at := storage.AlarmTime(w.Alarm).UnixMicro()
+			at := sqlbase.AlarmTime(w.Alarm).UnixMicro()
 			alarms = append(alarms, queueValues(alarm, &entity.Message{Kind: w.Kind, Key: w.Key}, 0, at, at))
 		case b.queued.has(alarm):
 			removed = append(removed, alarm)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // ReadRecords implements [entity.BulkStore].
@@ -17,7 +17,7 @@ func (s *Store) ReadRecords(ctx context.Context, cursor string) (page []entity.S
 	if err != nil {
 		return nil, "", wrap("read records", err)
 	}
-	w := walk{table: statesTable, cursor: cursor, limit: storage.BulkRows, size: `size`}
+	w := walk{table: statesTable, cursor: cursor, limit: sqlbase.BulkRows, size: `size`}
 	if withDocuments {
 		w.size = `{table}.size + COALESCE((SELECT d.size FROM {docs} AS d WHERE d.id = {table}.id), 0)`
 	}
@@ -28,7 +28,7 @@ func (s *Store) ReadRecords(ctx context.Context, cursor string) (page []entity.S
 		}
 		documents, err := findMap[[]byte](c, docsTable, `doc`, refs, noLock)
 		for i, r := range records {
-			records[i].Document = documents[string(storage.RowID(r.Kind, r.Key))]
+			records[i].Document = documents[string(sqlbase.RowID(r.Kind, r.Key))]
 		}
 		return records, err
 	})
@@ -48,7 +48,7 @@ func scanRecord(rows *sql.Rows, r *entity.StoredRecord) error {
 // enqueued a message, because not all of them lock the seal. With Config.AllowReadOnly it always waits, because
 // there may be no seal.
 func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
-	sealed, err := storage.Sealed(ctx, s)
+	sealed, err := sqlbase.Sealed(ctx, s)
 	if err != nil {
 		return nil, "", err
 	}
@@ -58,12 +58,12 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 	}
 	sh := s.shards.all()[0] // the gateway merges the rows of all shards
 	rows, err := read(ctx, sh, current(func(c conn) ([]queued, error) {
-		return query(c, scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`+lock, []byte(cursor), storage.BulkRows)
+		return query(c, scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`+lock, []byte(cursor), sqlbase.BulkRows)
 	}))
 	if len(rows) == 0 {
 		return nil, "", wrap("read queue", err)
 	}
-	rows = storage.Prefix(rows, storage.BulkRows, storage.PageBytes, func(q queued) int { return q.ref.size })
+	rows = sqlbase.Prefix(rows, sqlbase.BulkRows, sqlbase.PageBytes, func(q queued) int { return q.ref.size })
 	page, err = read(ctx, sh, func(c conn) ([]entity.Message, error) { return c.loadBodies(rows) })
 	return page, rows[len(rows)-1].ID, wrap("read queue", err)
 }
@@ -71,11 +71,11 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 // WriteRows implements [entity.BulkStore]. It uses one transaction for each shard.
 func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
 	// Outside strict mode, the server would truncate these columns.
-	tooLong := func(m entity.Message) bool { return len(m.Kind) > 255 || len(storage.QueueID(&m)) > 2*idLen }
+	tooLong := func(m entity.Message) bool { return len(m.Kind) > 255 || len(sqlbase.QueueID(&m)) > 2*idLen }
 	if slices.ContainsFunc(rows.Queue, tooLong) {
 		return errors.New("mysqlstore: write rows: the kind of a message exceeds the limit of 255 bytes, or its ID that of 64")
 	}
-	withDocuments, err := storage.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
+	withDocuments, err := sqlbase.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
 	if err != nil {
 		return wrap("write rows", err)
 	}
@@ -86,10 +86,10 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	var states, queue [][]any
 	var documents []document
 	for _, r := range rows.Records {
-		id := storage.RowID(r.Kind, r.Key)
+		id := sqlbase.RowID(r.Kind, r.Key)
 		states = append(states, stateValues(id, &r))
 		if withDocuments {
-			documents = append(documents, document{stateRef(id), r.Kind, r.Key, storage.CleanDocument(r.Document)})
+			documents = append(documents, document{stateRef(id), r.Kind, r.Key, sqlbase.CleanDocument(r.Document)})
 		}
 	}
 	var ids []string
@@ -123,7 +123,7 @@ func (s *Store) DeleteRows(ctx context.Context, rows entity.Rows) error {
 func (c conn) deleteRows(rows entity.Rows) error {
 	refs := make(map[table][]ref)
 	for _, r := range rows.Records {
-		own := stateRef(storage.RowID(r.Kind, r.Key))
+		own := stateRef(sqlbase.RowID(r.Kind, r.Key))
 		refs[statesTable] = append(refs[statesTable], own)
 		if len(r.Document) > 0 {
 			refs[docsTable] = append(refs[docsTable], own)
@@ -144,7 +144,7 @@ func (c conn) deleteRows(rows entity.Rows) error {
 func (s *Store) changeRows(ctx context.Context, rows entity.Rows, f func(conn, entity.Rows) error) error {
 	_, err := askAll(ctx, s.shards, func(ctx context.Context, sh *shard) (struct{}, error) {
 		foreign := func(kind, key string) bool {
-			id := string(storage.RowID(kind, key))
+			id := string(sqlbase.RowID(kind, key))
 			return id < sh.first || id > sh.last
 		}
 		own := entity.Rows{

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 type conn struct {
 	*engine
 	ctx     context.Context
-	session *storage.Session
+	session *sqlbase.Session
 	shard   *shard
 }
 
@@ -41,7 +41,7 @@ func reading[T any](f func(conn) (T, error)) operation[T] {
 
 // read calls f outside a transaction, possibly more than once. F must change only its result.
 func read[T any](ctx context.Context, sh *shard, f func(conn) (T, error)) (T, error) {
-	return storage.Read(ctx, sh.db, func(ctx context.Context, s *storage.Session) (T, error) {
+	return sqlbase.Read(ctx, sh.db, func(ctx context.Context, s *sqlbase.Session) (T, error) {
 		return f(sh.conn(ctx, s))
 	})
 }
@@ -61,7 +61,7 @@ func current[T any](f func(conn) (T, error)) func(conn) (T, error) {
 
 // change calls f in a transaction, which takes effect at most once. F must change only its result.
 func change[T any](ctx context.Context, sh *shard, f func(conn) (T, error)) (T, error) {
-	return storage.Change(ctx, sh.db, func(ctx context.Context, s *storage.Session) (result T, err error) {
+	return sqlbase.Change(ctx, sh.db, func(ctx context.Context, s *sqlbase.Session) (result T, err error) {
 		c := sh.conn(ctx, s)
 		err = c.transact(func() (err error) {
 			if err := c.checkPrimary(); err != nil {
@@ -146,14 +146,14 @@ func query[T any](c conn, scan func(*sql.Rows, *T) error, statement string, args
 	if err != nil {
 		return nil, err
 	}
-	rows, err := storage.Query(c.ctx, c.session.Conn, scan, c.fill(c.bound(statement)))
+	rows, err := sqlbase.Query(c.ctx, c.session.Conn, scan, c.fill(c.bound(statement)))
 	return rows, c.blameLock(statement, err)
 }
 
 // ask evaluates expressions on the server that holds a row ID, whether or not the row exists.
 func (c conn) ask(id, expressions string, dest ...any) error {
 	scan := func(rows *sql.Rows, count *int) error { return rows.Scan(append(dest, count)...) }
-	_, err := storage.First(query(c, scan, `SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`, []byte(id)))
+	_, err := sqlbase.First(query(c, scan, `SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`, []byte(id)))
 	return err
 }
 
@@ -165,7 +165,7 @@ func (c conn) now(id string) (now int64, err error) {
 
 // insert adds rows, each with a value for every column of t. The suffix ends each statement.
 func (c conn) insert(t table, rows [][]any, suffix string) error {
-	for _, rows := range storage.Chunks(rows, statementRows, statementBytes, rowSize) {
+	for _, rows := range sqlbase.Chunks(rows, statementRows, statementBytes, rowSize) {
 		values := strings.Repeat(","+params(len(rows[0])), len(rows))[1:]
 		if _, err := c.exec(`INSERT INTO `+t.name+` (`+t.columns+`) VALUES `+values+suffix, slices.Concat(rows...)...); err != nil {
 			return err
@@ -229,7 +229,7 @@ const (
 
 // find returns the given columns of the rows that exist. Vitess limits the size of each result.
 func find[T any](c conn, t table, columns string, refs []ref, mode lockMode, scan func(*sql.Rows, *T) error) (found []T, _ error) {
-	for _, refs := range storage.Chunks(refs, statementRows, storage.PageBytes, refSize) {
+	for _, refs := range sqlbase.Chunks(refs, statementRows, sqlbase.PageBytes, refSize) {
 		condition, args := where(t, refs)
 		rows, err := query(c, scan, `SELECT `+columns+` FROM `+t.name+` FORCE INDEX (PRIMARY)`+condition+string(mode), args...)
 		if err != nil {

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // EnableDocuments implements [entity.DocumentStore].
@@ -23,7 +23,7 @@ func (s *Store) ScanDocuments(ctx context.Context, kind, cursor string, limit in
 	if exists, err := s.hasDocuments(ctx); !exists {
 		return nil, "", wrap("scan documents", err)
 	}
-	w := walk{table: docsTable, cursor: cursor, limit: limit, size: `IF(CAST(kind AS BINARY) = ?, size, NULL)`, sizeArgs: []any{[]byte(storage.Text(kind))}}
+	w := walk{table: docsTable, cursor: cursor, limit: limit, size: `IF(CAST(kind AS BINARY) = ?, size, NULL)`, sizeArgs: []any{[]byte(sqlbase.Text(kind))}}
 	page, next, err = readPage(ctx, s, w, func(c conn, refs []ref) ([]entity.Document, error) {
 		return find(c, docsTable, `raw_key, doc`, refs, noLock, func(rows *sql.Rows, d *entity.Document) error {
 			return rows.Scan(&d.Key, &d.JSON)
@@ -57,7 +57,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 	var removed []ref
 	var created, replaced [][]any
 	for _, d := range documents {
-		row := []any{[]byte(d.id), storage.Text(d.kind), storage.Text(d.key), []byte(d.key), len(d.json), string(d.json)}
+		row := []any{[]byte(d.id), sqlbase.Text(d.kind), sqlbase.Text(d.key), []byte(d.key), len(d.json), string(d.json)}
 		switch {
 		case existing[d.ref] && len(d.json) == 0:
 			removed = append(removed, d.ref)
@@ -76,7 +76,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 		err = c.insert(docsTable, created, "")
 	}
 	if badRow(err) {
-		return storage.Rejected(err)
+		return sqlbase.Rejected(err)
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -27,8 +27,8 @@ func (s *Store) Backlog(ctx context.Context, kind string) (total entity.Backlog,
 		return total, wrap("backlog", err)
 	}
 	for _, b := range parts {
-		total.Messages = min(total.Messages+b.Messages, storage.MaxCount)
-		total.LateAlarms = min(total.LateAlarms+b.LateAlarms, storage.MaxCount)
+		total.Messages = min(total.Messages+b.Messages, sqlbase.MaxCount)
+		total.LateAlarms = min(total.LateAlarms+b.LateAlarms, sqlbase.MaxCount)
 		total.OldestMessage = max(total.OldestMessage, b.OldestMessage)
 		total.OldestAlarm = max(total.OldestAlarm, b.OldestAlarm)
 	}
@@ -41,7 +41,7 @@ func (c conn) oldest(columns string) string {
 }
 
 func (c conn) count(kind string, alarms bool, now int64) (n int, oldest time.Duration, err error) {
-	created, err := query(c, storage.ScanValue[int64], c.oldest(`created`), []byte(kind), alarms, now, storage.MaxCount)
+	created, err := query(c, sqlbase.ScanValue[int64], c.oldest(`created`), []byte(kind), alarms, now, sqlbase.MaxCount)
 	if len(created) == 0 {
 		return 0, 0, err
 	}
@@ -173,7 +173,7 @@ func (s *Store) RetryFailed(ctx context.Context, kind string) (retried int, _ er
 
 // DropMessages implements [entity.QueueEditor]. It reads all messages to the kind on the key's shard.
 func (s *Store) DropMessages(ctx context.Context, kind, key string) (int, error) {
-	home := storage.RowID(kind, key)
+	home := sqlbase.RowID(kind, key)
 	n, err := s.shards.of(string(home)).editRows(ctx, drop, `kind = ? AND alarm = 0 AND home = ?`, []byte(kind), home)
 	return n, wrap("drop messages", err)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // An engine describes the database of a store. It is immutable.
@@ -88,7 +88,7 @@ func serverDialect(s settings) dialect {
 	}
 }
 
-// lockTimeouts sets [storage.LockWait] for rows and for tables.
+// lockTimeouts sets [sqlbase.LockWait] for rows and for tables.
 const lockTimeouts = `innodb_lock_wait_timeout = 1, lock_wait_timeout = 1`
 
 // boundMySQL adds a hint after the first keyword. No hint limits the wait for a row.
@@ -126,7 +126,7 @@ func vitessDialect(mode string) dialect {
 func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, error) {
 	e := &engine{db: db, config: c}
 	pool := e.newPool()
-	database, err := storage.QueryOne(ctx, pool, storage.ScanValue[sql.NullString], `SELECT DATABASE()`)
+	database, err := sqlbase.QueryOne(ctx, pool, sqlbase.ScanValue[sql.NullString], `SELECT DATABASE()`)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,7 +143,7 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 
 	// A gateway can report any version, so only its own variable identifies it.
 	ranges := []idRange{allIDs()}
-	mode, err := storage.QueryOne(ctx, pool, storage.ScanValue[string], `SELECT @@transaction_mode`)
+	mode, err := sqlbase.QueryOne(ctx, pool, sqlbase.ScanValue[string], `SELECT @@transaction_mode`)
 	switch {
 	case err == nil:
 		e.dialect, e.keyspace = vitessDialect(mode), strings.TrimSuffix(database.String, "@primary")
@@ -182,21 +182,21 @@ func quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``"
 // knownDriver reports whether the driver is github.com/go-sql-driver/mysql.
 func (e *engine) knownDriver() bool { return fmt.Sprintf("%T", e.db.Driver()) == "*mysql.MySQLDriver" }
 
-func (e *engine) newPool() *storage.DB {
-	return storage.NewDB(storage.DBConfig{
-		PoolConfig: storage.PoolConfig{
+func (e *engine) newPool() *sqlbase.DB {
+	return sqlbase.NewDB(sqlbase.DBConfig{
+		PoolConfig: sqlbase.PoolConfig{
 			DB:             e.db,
 			MaxConns:       e.config.MaxConns,
 			ConnectTimeout: e.config.ConnectTimeout,
 			Prompt:         e.knownDriver(),
 			Unusable:       unusable,
 			Check:          checkWritable(cmp.Or(e.replica, `0`)),
-			Discard:        storage.Discard,
+			Discard:        sqlbase.Discard,
 		},
 		Transient:   transient,
 		Misdirected: func(err error) bool { return readOnly(err) || e.unsent(err) },
 		Lingers:     !e.vitess(),
-		Around:      func(_ context.Context, _ *storage.Session, f func() error) error { return explain(f()) },
+		Around:      func(_ context.Context, _ *sqlbase.Session, f func() error) error { return explain(f()) },
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // sealPatience limits the check for a seal on Vitess, whose record may be on a shard that is silent.
@@ -32,18 +32,18 @@ func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, 
 	if err := s.prepareEnqueuer(ctx); err != nil {
 		return nil, startError(fmt.Errorf("check table %s: %w", s.engine.config.Table, err))
 	}
-	return storage.OnlyEnqueuer(s), nil
+	return sqlbase.OnlyEnqueuer(s), nil
 }
 
 func (s *Store) prepareEnqueuer(ctx context.Context) error {
-	_, err := s.FetchVersion(ctx, storage.IDKind, storage.IDKey)
+	_, err := s.FetchVersion(ctx, sqlbase.IDKind, sqlbase.IDKey)
 	if number(err) == noSuchTable {
-		return storage.Unavailable(errors.New("no host or migration has created it"))
+		return sqlbase.Unavailable(errors.New("no host or migration has created it"))
 	}
 	if err != nil {
 		return err
 	}
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
 	return err
 }
 
@@ -68,12 +68,12 @@ func (s *Store) EnqueueMany(ctx context.Context, messages []entity.Message) erro
 	return s.enqueuer().EnqueueMany(ctx, messages)
 }
 
-func (s *Store) enqueuer() storage.Enqueuer {
-	return storage.Enqueuer{Package: "mysqlstore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
+func (s *Store) enqueuer() sqlbase.Enqueuer {
+	return sqlbase.Enqueuer{Package: "mysqlstore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
 }
 
-func (s *Store) in(tx entity.Execer) storage.Enqueuer {
-	return s.enqueuer().Through(tx, func(ctx context.Context, messages []entity.Message) ([]storage.Insert, error) {
+func (s *Store) in(tx entity.Execer) sqlbase.Enqueuer {
+	return s.enqueuer().Through(tx, func(ctx context.Context, messages []entity.Message) ([]sqlbase.Insert, error) {
 		guarded, err := s.prepareTx(ctx, tx)
 		if err != nil {
 			return nil, err
@@ -95,7 +95,7 @@ func (s *Store) prepareTx(ctx context.Context, tx entity.Execer) (guarded bool, 
 	}
 	// Reading the seal in tx would make its shard a part of every transaction.
 	if s.closed(ctx) {
-		return false, storage.ErrClosed
+		return false, sqlbase.ErrClosed
 	}
 	_, err := tx.ExecContext(ctx, twoPhase)
 	return false, err
@@ -112,7 +112,7 @@ func (s *Store) lacksID(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.shards.all()[0].db.StatementLimit())
 	defer cancel()
-	version, err := s.FetchVersion(ctx, storage.IDKind, storage.IDKey)
+	version, err := s.FetchVersion(ctx, sqlbase.IDKind, sqlbase.IDKey)
 	if version > 0 {
 		s.identified.Store(true)
 	}
@@ -127,29 +127,29 @@ func (s *Store) writeMessages(ctx context.Context, messages []entity.Message) (e
 		}
 	}
 	if s.engine.vitess() && s.closed(ctx) {
-		return storage.ErrClosed
+		return sqlbase.ErrClosed
 	}
 	inserts := s.inserts(messages, !s.engine.vitess())
-	_, err = change(ctx, sh, func(c conn) (struct{}, error) { return struct{}{}, storage.RunInserts(inserts, c.exec) })
+	_, err = change(ctx, sh, func(c conn) (struct{}, error) { return struct{}{}, sqlbase.RunInserts(inserts, c.exec) })
 	return err
 }
 
 // inserts returns statements with placeholders. If guarded is set, the first checks for a seal.
-func (s *Store) inserts(messages []entity.Message, guarded bool) (inserts []storage.Insert) {
+func (s *Store) inserts(messages []entity.Message, guarded bool) (inserts []sqlbase.Insert) {
 	columns, values := queueTable.columns, `?, ?, ?, ?, ?, ?, ?, ?, ?, GREATEST({now}, ?), GREATEST({now}, ?)`
 	withPos := s.schema.Current().Status
 	if withPos {
 		columns, values = columns+`, pos`, values+`, ?`
 	}
 	add := func(source string, messages []entity.Message) {
-		inserts = append(inserts, storage.Insert{Text: `INSERT INTO {queue} (` + columns + `) ` + source, Args: messageArgs(messages, withPos)})
+		inserts = append(inserts, sqlbase.Insert{Text: `INSERT INTO {queue} (` + columns + `) ` + source, Args: messageArgs(messages, withPos)})
 	}
 	if guarded {
 		// The lock makes a seal wait for the transaction, at any isolation level.
 		add(`SELECT `+values+` FROM DUAL WHERE NOT EXISTS (`+closedQuery()+` LOCK IN SHARE MODE)`, messages[:1])
 		messages = messages[1:]
 	}
-	for _, chunk := range storage.Chunks(messages, enqueueRows, statementBytes, storage.MessageSize) {
+	for _, chunk := range sqlbase.Chunks(messages, enqueueRows, statementBytes, sqlbase.MessageSize) {
 		add(`VALUES `+strings.Repeat(`,(`+values+`)`, len(chunk))[1:], chunk)
 	}
 	return inserts
@@ -158,30 +158,30 @@ func (s *Store) inserts(messages []entity.Message, guarded bool) (inserts []stor
 func messageArgs(messages []entity.Message, withPos bool) (args []any) {
 	for _, m := range messages {
 		m.Body = bytes.Clone(m.Body) // a statement may outlive its caller
-		at := storage.NotBefore(&m)
+		at := sqlbase.NotBefore(&m)
 		args = append(args, queueValues(queueRef(&m), &m, 0, at, at)...)
 		if withPos {
-			args = append(args, storage.EnqueuedPos(&m))
+			args = append(args, sqlbase.EnqueuedPos(&m))
 		}
 	}
 	return args
 }
 
-// closedQuery returns a query that has a row if [storage.ErrClosed] applies.
+// closedQuery returns a query that has a row if [sqlbase.ErrClosed] applies.
 func closedQuery() string {
 	literal := func(content string) string { return fmt.Sprintf("x'%x'", content) }
-	return `SELECT 1 FROM {table} WHERE id = ` + literal(string(storage.RowID(storage.IDKind, storage.IDKey))) + ` AND ` + storage.ClosedCondition(literal)
+	return `SELECT 1 FROM {table} WHERE id = ` + literal(string(sqlbase.RowID(sqlbase.IDKind, sqlbase.IDKey))) + ` AND ` + sqlbase.ClosedCondition(literal)
 }
 
-// closed reports whether [storage.ErrClosed] is known to apply. Like a host, the sender continues if it
+// closed reports whether [sqlbase.ErrClosed] is known to apply. Like a host, the sender continues if it
 // cannot find out, or all shards would depend on one.
 func (s *Store) closed(ctx context.Context) bool {
-	sh, err := s.shards.route(storage.IDKind, storage.IDKey)
+	sh, err := s.shards.route(sqlbase.IDKind, sqlbase.IDKey)
 	if err != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, sealPatience)
 	defer cancel()
-	rows, _ := storage.QueryAll(ctx, sh.db, storage.ScanValue[int], s.engine.fill(closedQuery()))
+	rows, _ := sqlbase.QueryAll(ctx, sh.db, sqlbase.ScanValue[int], s.engine.fill(closedQuery()))
 	return len(rows) > 0
 }

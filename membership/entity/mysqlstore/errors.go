@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 var (
@@ -83,12 +83,12 @@ func transient(err error) bool {
 
 var tablePlaceholder = regexp.MustCompile(`\{(table|queue|docs|requests)\}`)
 
-// blameLock turns a lock timeout into a [storage.LockError] for the tables that a statement names.
+// blameLock turns a lock timeout into a [sqlbase.LockError] for the tables that a statement names.
 func (e *engine) blameLock(statement string, err error) error {
 	if number(err) != lockWaitTimeout {
 		return err
 	}
-	lock := &storage.LockError{Err: err}
+	lock := &sqlbase.LockError{Err: err}
 	var names []string
 	for _, match := range tablePlaceholder.FindAllStringSubmatch(statement, -1) {
 		lock.Suffix = strings.TrimPrefix("_"+match[1], "_table")
@@ -105,7 +105,7 @@ func (e *engine) blameLock(statement string, err error) error {
 
 // rowLock returns the reason to postpone a write whose row in t is locked.
 func (e *engine) rowLock(t table) error {
-	return &storage.LockError{Table: e.config.Table + t.suffix, Suffix: t.suffix}
+	return &sqlbase.LockError{Table: e.config.Table + t.suffix, Suffix: t.suffix}
 }
 
 // unsent reports whether the driver has not sent a statement, or has hidden its refusal because of
@@ -166,7 +166,7 @@ func unusable(err error) bool {
 	case shutdown, packetTooLarge, killed, idleTimeout:
 		return true
 	case 0:
-		return readOnly(err) || storage.Disconnected(err) || strings.HasSuffix(err.Error(), "invalid connection")
+		return readOnly(err) || sqlbase.Disconnected(err) || strings.HasSuffix(err.Error(), "invalid connection")
 	}
 	return readOnly(err)
 }
@@ -193,7 +193,7 @@ func passing(err error) bool {
 // startError returns the error of a method that prepares tables.
 func startError(err error) error {
 	if passing(err) {
-		err = storage.Unavailable(err)
+		err = sqlbase.Unavailable(err)
 	}
 	return fmt.Errorf("mysqlstore: %w", err)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // A serverError has the shape of the driver's error.
@@ -21,7 +21,7 @@ func TestErrorClasses(t *testing.T) {
 		{nil, false, false, false},
 		{&serverError{duplicateEntry}, false, false, false},
 		{errors.New("Error 1213"), false, false, false},
-		{wrap("commit", storage.NoEffect(&serverError{deadlock})), true, false, true},
+		{wrap("commit", sqlbase.NoEffect(&serverError{deadlock})), true, false, true},
 		{&serverError{1290}, true, true, true},
 		{errors.New("invalid connection"), false, true, true},
 		{&serverError{1040}, false, false, true},
@@ -53,7 +53,7 @@ func TestRefused(t *testing.T) {
 	}{
 		{withState(1406, "22001"), true},
 		{withState(1366, "HY000"), true},
-		{storage.NoEffect(withState(30001, "45000")), true},
+		{sqlbase.NoEffect(withState(30001, "45000")), true},
 		{&serverError{duplicateEntry}, true},
 
 		// These can follow the commit.

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // Claim implements [entity.TxStore].
 //
 // Deprecated: Use [Store.Upcoming] and [Store.Reschedule], which tell a waiting row from a failed one.
 func (s *Store) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
-	return storage.Claim(ctx, s, kind, limit)
+	return sqlbase.Claim(ctx, s, kind, limit)
 }
 
 // A poll is one shard's part of the result of Upcoming.
@@ -62,7 +62,7 @@ func (c conn) poll(q entity.QueueQuery) (p poll, err error) {
 	for _, kind := range q.Kinds {
 		args = append(args, []byte(kind), q.From.UnixMicro(), p.now+q.Within.Microseconds())
 		for _, key := range q.Skip {
-			args = append(args, storage.RowID(kind, key))
+			args = append(args, sqlbase.RowID(kind, key))
 		}
 		args = append(args, q.Limit)
 	}
@@ -76,7 +76,7 @@ func (c conn) poll(q entity.QueueQuery) (p poll, err error) {
 func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
 	byID := make(map[string]entity.QueueChange, len(changes))
 	for _, c := range changes {
-		byID[storage.ChangedID(c)] = c
+		byID[sqlbase.ChangedID(c)] = c
 	}
 	if len(byID) == 0 {
 		return nil, nil
@@ -90,16 +90,16 @@ func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([
 func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.QueueChange) ([]entity.Message, error) {
 	rows, err := read(ctx, sh, func(c conn) ([]queued, error) { return c.locate(slices.Sorted(maps.Keys(changes))...) })
 	// Locking a row that another host has leased would delay that host's commit.
-	rows = slices.DeleteFunc(rows, func(q queued) bool { return !storage.Applies(changes[q.ID], &q.Message) })
+	rows = slices.DeleteFunc(rows, func(q queued) bool { return !sqlbase.Applies(changes[q.ID], &q.Message) })
 	if len(rows) == 0 {
 		return nil, err
 	}
 	apply := func(q *queued, now int64) bool {
 		c := changes[q.ID]
-		if !storage.Applies(c, &q.Message) {
+		if !sqlbase.Applies(c, &q.Message) {
 			return false
 		}
-		q.Due, q.Attempts = time.UnixMicro(storage.ChangedDue(c, now)), c.Attempts
+		q.Due, q.Attempts = time.UnixMicro(sqlbase.ChangedDue(c, now)), c.Attempts
 		if !c.WithBody {
 			q.ref.size = 0
 		}
@@ -129,7 +129,7 @@ func (s *Store) Kinds(ctx context.Context) ([]string, error) {
 func (c conn) kinds() (kinds []string, _ error) {
 	condition, last := `kind >= ?`, ""
 	for {
-		next, err := query(c, storage.ScanValue[string], `SELECT kind`+c.fromQueue("by_due", condition)+` ORDER BY kind LIMIT 1`, []byte(last))
+		next, err := query(c, sqlbase.ScanValue[string], `SELECT kind`+c.fromQueue("by_due", condition)+` ORDER BY kind LIMIT 1`, []byte(last))
 		if len(next) == 0 {
 			return kinds, err
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // streakGap is the longest pause between lone writes at which their cost limits a caller.
@@ -16,7 +16,7 @@ const streakGap = 20 * time.Millisecond
 
 // sendLone tries to write existing states with one statement outside a transaction, which saves four
 // round trips. It reports whether that has settled the writes. Otherwise it has had no effect.
-func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) bool {
+func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) bool {
 	c := sh.conn(context.Background(), session)
 	if !c.loneWrites || !fitOneStatement(writes) {
 		return false
@@ -45,7 +45,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 
 // loneStatement prefers the statement that waits for no row. The other is cheaper, but MySQL cannot limit its
 // wait, so its caller would not learn of a lock. In a streak of writes, the next ones report that.
-func (sh *shard) loneStatement(writes []*storage.Write) (statement string, args []any) {
+func (sh *shard) loneStatement(writes []*sqlbase.Write) (statement string, args []any) {
 	last := sh.lastLone.Load()
 	if len(writes) == 1 && last != nil && time.Since(*last) < streakGap {
 		return updateOne(writes[0])
@@ -54,7 +54,7 @@ func (sh *shard) loneStatement(writes []*storage.Write) (statement string, args 
 }
 
 // fitOneStatement reports whether the writes are few, and only replace existing states.
-func fitOneStatement(writes []*storage.Write) bool {
+func fitOneStatement(writes []*sqlbase.Write) bool {
 	for _, w := range writes {
 		onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && len(w.Requests) == 0 && !w.SetAlarm && !w.SetDocument
 		if !onlyState || w.Old == 0 || len(w.State) == 0 || w.Swap != writes[0].Swap {
@@ -64,7 +64,7 @@ func fitOneStatement(writes []*storage.Write) bool {
 	return len(writes) <= maxCases
 }
 
-func updateOne(w *storage.Write) (statement string, args []any) {
+func updateOne(w *sqlbase.Write) (statement string, args []any) {
 	set, args := `state = ?`, []any{w.State}
 	if !w.Swap {
 		set, args = `state = ?, meta = ?`, append(args, blob(w.Meta))
@@ -76,7 +76,7 @@ func updateOne(w *storage.Write) (statement string, args []any) {
 // updateAllOrNone returns a statement that first locks and counts the rows which have their expected
 // versions. It changes them only if none is missing, so it waits for no row, and its count is the result
 // of every write. The name of the count has a prefix, because the application may have added columns.
-func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
+func updateAllOrNone(writes []*sqlbase.Write) (statement string, args []any) {
 	var ids, versions, states, metas []any
 	for _, w := range writes {
 		ids = append(ids, w.ID[:])

@@ -8,17 +8,17 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// A lookup implements [storage.Lookup]. Its columns are the state, the meta, and whether they are omitted.
+// A lookup implements [sqlbase.Lookup]. Its columns are the state, the meta, and whether they are omitted.
 type lookup struct {
 	shard     *shard
 	one, many string
 }
 
 func recordLookup(sh *shard) lookup {
-	many := fmt.Sprintf(`IF(size > %[1]d, NULL, state), IF(size > %[1]d, NULL, meta), size > %[1]d`, storage.MaxBatchedRecord)
+	many := fmt.Sprintf(`IF(size > %[1]d, NULL, state), IF(size > %[1]d, NULL, meta), size > %[1]d`, sqlbase.MaxBatchedRecord)
 	return lookup{shard: sh, one: `state, meta, 0`, many: many}
 }
 
@@ -27,24 +27,24 @@ func versionLookup(sh *shard) lookup {
 	return lookup{shard: sh, one: none, many: none}
 }
 
-func (l lookup) One(ctx context.Context, s *storage.Session, id []byte) (entity.Record, error) {
-	result, err := storage.First(l.shard.conn(ctx, s).lookUp(l.one, id))
+func (l lookup) One(ctx context.Context, s *sqlbase.Session, id []byte) (entity.Record, error) {
+	result, err := sqlbase.First(l.shard.conn(ctx, s).lookUp(l.one, id))
 	return result.Record, err
 }
 
-func (l lookup) Many(ctx context.Context, s *storage.Session, ids []byte) ([]storage.ReadResult, error) {
+func (l lookup) Many(ctx context.Context, s *sqlbase.Session, ids []byte) ([]sqlbase.ReadResult, error) {
 	return l.shard.conn(ctx, s).lookUp(l.many, ids)
 }
 
 // lookUp returns a result for each of the concatenated IDs.
-func (c conn) lookUp(columns string, ids []byte) ([]storage.ReadResult, error) {
+func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 	var args []any
 	positions := make(map[string][]int)
 	for id := range slices.Chunk(ids, idLen) {
 		positions[string(id)] = append(positions[string(id)], len(args))
 		args = append(args, id)
 	}
-	results := make([]storage.ReadResult, len(args))
+	results := make([]sqlbase.ReadResult, len(args))
 	_, err := query(c, func(rows *sql.Rows, _ *struct{}) error {
 		var id, state, meta sql.RawBytes
 		var version sql.NullInt64
@@ -54,7 +54,7 @@ func (c conn) lookUp(columns string, ids []byte) ([]storage.ReadResult, error) {
 		}
 		for _, i := range positions[string(id)] { // each reader owns its slices
 			record := entity.Record{State: bytes.Clone(state), Meta: bytes.Clone(meta), Version: uint64(version.Int64)}
-			results[i] = storage.ReadResult{Record: record, Omitted: omitted.Bool}
+			results[i] = sqlbase.ReadResult{Record: record, Omitted: omitted.Bool}
 		}
 		return nil
 	}, `SELECT id, version, `+columns+`, {stale} FROM `+c.lookup+` id IN `+params(len(args)), args...)

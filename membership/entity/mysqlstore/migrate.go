@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 //go:embed migrations
@@ -42,7 +42,7 @@ func Migrations(table string) (fs.FS, error) {
 	if err := checkTable(table); err != nil {
 		return nil, fmt.Errorf("mysqlstore: %w", err)
 	}
-	return storage.Migrations(migrationFiles, table), nil
+	return sqlbase.Migrations(migrationFiles, table), nil
 }
 
 // Migrate applies the [Migrations] that the tables of c lack, while hosts keep using them. The hosts notice
@@ -59,7 +59,7 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	if err != nil {
 		return err
 	}
-	for _, file := range []string{storage.StatusFile, storage.IndexFile, storage.RequestsFile} {
+	for _, file := range []string{sqlbase.StatusFile, sqlbase.IndexFile, sqlbase.RequestsFile} {
 		if err := s.migrate(ctx, file); err != nil {
 			return startError(fmt.Errorf("migrate table %s: %s: %w", s.engine.config.Table, file, err))
 		}
@@ -78,7 +78,7 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 			return last
 		}
 		if try > 0 {
-			if err := storage.Sleep(ctx, alterPause); err != nil {
+			if err := sqlbase.Sleep(ctx, alterPause); err != nil {
 				return fmt.Errorf("%w: %w", err, last)
 			}
 		}
@@ -107,7 +107,7 @@ func (s *Store) alter(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	defer storage.Discard(conn) // the application must not inherit the timeout
+	defer sqlbase.Discard(conn) // the application must not inherit the timeout
 	timeout := `SET SESSION lock_wait_timeout = 1`
 	if s.limitsWholeStatement(file) {
 		timeout = `SET query_timeout = 1000`
@@ -116,7 +116,7 @@ func (s *Store) alter(ctx context.Context, file string) error {
 		return err
 	}
 	placeholders := strings.NewReplacer("`_queue`", "{queue}", "`_requests`", "{requests}")
-	statement := placeholders.Replace(definition.FindString(storage.Migration(migrationFiles, file, "")))
+	statement := placeholders.Replace(definition.FindString(sqlbase.Migration(migrationFiles, file, "")))
 	_, err = conn.ExecContext(ctx, s.engine.fill(statement))
 	return s.engine.blameLock(statement, err)
 }
@@ -124,7 +124,7 @@ func (s *Store) alter(ctx context.Context, file string) error {
 // limitsWholeStatement reports whether a timeout of the statement replaces lock_wait_timeout, which Vitess
 // ignores. That suits only a change that is instant.
 func (s *Store) limitsWholeStatement(file string) bool {
-	return s.engine.vitess() && file == storage.StatusFile
+	return s.engine.vitess() && file == sqlbase.StatusFile
 }
 
 // createRequestsIfNew gives a new store its table of requests. That precedes the queue, whose absence
@@ -132,7 +132,7 @@ func (s *Store) limitsWholeStatement(file string) bool {
 func (s *Store) createRequestsIfNew(ctx context.Context) error {
 	exists, err := s.exists(ctx, queueTable)
 	if err == nil && !exists {
-		err = s.alter(ctx, storage.RequestsFile)
+		err = s.alter(ctx, sqlbase.RequestsFile)
 	}
 	if err == nil || s.outsideVSchema(err) || number(err) == commandDenied {
 		return nil
@@ -145,14 +145,14 @@ func (s *Store) outsideVSchema(err error) bool {
 	return err != nil && s.engine.vitess() && strings.Contains(err.Error(), s.engine.config.Table+"_requests not found")
 }
 
-func (s *Store) detect(ctx context.Context) (has storage.Schema, err error) {
-	has.Index, err = s.has(ctx, storage.IndexFile)
+func (s *Store) detect(ctx context.Context) (has sqlbase.Schema, err error) {
+	has.Index, err = s.has(ctx, sqlbase.IndexFile)
 	has.Status = has.Index
 	if err == nil && !has.Index {
-		has.Status, err = s.has(ctx, storage.StatusFile)
+		has.Status, err = s.has(ctx, sqlbase.StatusFile)
 	}
 	if err == nil {
-		has.Requests, err = s.has(ctx, storage.RequestsFile)
+		has.Requests, err = s.has(ctx, sqlbase.RequestsFile)
 	}
 	return has, err
 }
@@ -170,18 +170,18 @@ func (s *Store) has(ctx context.Context, file string) (bool, error) {
 // probe looks for a missing row with the objects of a file. Vitess would answer a query of the catalog from
 // one shard only.
 func (s *Store) probe(ctx context.Context, file string) error {
-	if file == storage.RequestsFile && len(s.shards.all()) > 1 {
+	if file == sqlbase.RequestsFile && len(s.shards.all()) > 1 {
 		if err := s.checkVindex(ctx); err != nil {
 			return err
 		}
 	}
 	statement := map[string]string{
-		storage.StatusFile:   `SELECT pos FROM {queue} WHERE id = x'00' AND home = ?`,
-		storage.IndexFile:    `SELECT pos FROM {queue} FORCE INDEX (by_pos) WHERE kind = x'00' AND pos = -2 AND home = ?`,
-		storage.RequestsFile: `SELECT expires FROM {requests} WHERE home = ?`,
+		sqlbase.StatusFile:   `SELECT pos FROM {queue} WHERE id = x'00' AND home = ?`,
+		sqlbase.IndexFile:    `SELECT pos FROM {queue} FORCE INDEX (by_pos) WHERE kind = x'00' AND pos = -2 AND home = ?`,
+		sqlbase.RequestsFile: `SELECT expires FROM {requests} WHERE home = ?`,
 	}[file]
 	_, err := askAll(ctx, s.shards, reading(func(c conn) ([]int64, error) {
-		return query(c, storage.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
+		return query(c, sqlbase.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
 	}))
 	return err
 }
@@ -190,7 +190,7 @@ func (s *Store) probe(ctx context.Context, file string) error {
 // read the table without that, but cannot insert into it.
 func (s *Store) checkVindex(ctx context.Context) error {
 	ignore := func(*sql.Rows, *struct{}) error { return nil }
-	vindexes, err := storage.QueryAll(ctx, s.shards.all()[0].db, ignore, s.engine.fill(`SHOW VSCHEMA VINDEXES ON {requests}`))
+	vindexes, err := sqlbase.QueryAll(ctx, s.shards.all()[0].db, ignore, s.engine.fill(`SHOW VSCHEMA VINDEXES ON {requests}`))
 	if number(err) == noSuchTable || err == nil && len(vindexes) == 0 {
 		return fmt.Errorf("vindex of table %s_requests not found", s.engine.config.Table)
 	}

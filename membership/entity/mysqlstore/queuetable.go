@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -19,15 +19,15 @@ func (s *Store) bind(ctx context.Context) (err error) {
 	s.native = new(native)
 	store.SetReadOnly(s.native, unwritable)
 	store.Bind(s.native, s, shardedQueue{s})
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
 	return err
 }
 
-// A shardedQueue implements [store.Table] and [store.Finder]. Scheduled, Ready, Held and Change omit the rows
+// A shardedQueue implements [store.QueueTable] and [store.Finder]. Scheduled, Ready, Held and Change omit the rows
 // of a shard that is down, unless all are. List, Measure and Find fail then.
 type shardedQueue struct{ *Store }
 
-// The columns of [storage.ScanRow].
+// The columns of [sqlbase.ScanRow].
 const (
 	stateColumns  = `method, size, created, due, attempts, pos, status, status_due, crashes`
 	headerColumns = `id, kind, {key}, ` + stateColumns + `, NULL AS last_error, NULL AS body`
@@ -38,7 +38,7 @@ const (
 func (t shardedQueue) Check(ctx context.Context) (lacks string, err error) {
 	// The usual case must not wait for a lock on the table of requests.
 	has := t.schema.Current()
-	indexed, err := t.has(ctx, storage.IndexFile)
+	indexed, err := t.has(ctx, sqlbase.IndexFile)
 	if err == nil && indexed != has.Index {
 		has, err = t.schema.Refresh(ctx)
 	}
@@ -58,10 +58,10 @@ func (t shardedQueue) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]
 	}
 	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
 		from := c.fromQueue("by_pos", `kind = ? AND pos = -1 AND due >= ? AND due <= ?`)
-		return query(c, storage.ScanRow, `SELECT `+headerColumns+from+order+` LIMIT ?`,
+		return query(c, sqlbase.ScanRow, `SELECT `+headerColumns+from+order+` LIMIT ?`,
 			[]byte(q.Kind), q.From.UnixMicro(), now+q.Within.Microseconds(), max(q.Limit, 0))
 	}))
-	rows, now := merge(pages, storage.ScheduledOrder(q), q.Limit)
+	rows, now := merge(pages, sqlbase.ScheduledOrder(q), q.Limit)
 	return rows, now, wrap("list scheduled rows", err)
 }
 
@@ -69,9 +69,9 @@ func (t shardedQueue) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Ro
 	q.Arcs = slices.Clone(q.Arcs) // a statement may outlive the call
 	pages, err := askLive(ctx, t.shards, paging(func(c conn, _ int64) ([]store.Row, error) {
 		statement, args := c.readyStatement(q)
-		return query(c, storage.ScanRow, statement, args...)
+		return query(c, sqlbase.ScanRow, statement, args...)
 	}))
-	rows, now := merge(pages, storage.ReadyOrder, math.MaxInt)
+	rows, now := merge(pages, sqlbase.ReadyOrder, math.MaxInt)
 	return q.Select(rows), now, wrap("list ready rows", err)
 }
 
@@ -102,9 +102,9 @@ func (c conn) readyStatement(q store.ReadyQuery) (statement string, args []any) 
 func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
 	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
 		statement, args := c.heldStatement(q, now)
-		return query(c, storage.ScanRow, statement, args...)
+		return query(c, sqlbase.ScanRow, statement, args...)
 	}))
-	rows, now := merge(pages, storage.CreatedOrder, math.MaxInt)
+	rows, now := merge(pages, sqlbase.CreatedOrder, math.MaxInt)
 	return rows, now, wrap("list held rows", err)
 }
 
@@ -112,7 +112,7 @@ func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row,
 func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, args []any) {
 	args = []any{[]byte(q.Kind), now, now + q.Within.Microseconds()}
 	var ends []string
-	for _, end := range storage.LeaseEnds(q.Within, now) {
+	for _, end := range sqlbase.LeaseEnds(q.Within, now) {
 		ends = append(ends, `due BETWEEN ? AND ?`)
 		args = append(args, end, end+store.LeaseSpread)
 	}
@@ -159,19 +159,19 @@ func merge(pages []rowPage, order func(a, b store.Row) int, limit int) (rows []s
 func (t shardedQueue) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	byID := make(map[string]*store.Change, len(changes))
 	for _, c := range changes {
-		byID[storage.Target(&c)] = &c
+		byID[sqlbase.Target(&c)] = &c
 	}
 	ids := slices.Sorted(maps.Keys(byID))
-	unmatched := func(r store.Row) bool { return !storage.Matches(byID[r.ID], &r) }
+	unmatched := func(r store.Row) bool { return !sqlbase.Matches(byID[r.ID], &r) }
 	lists, err := askLive(ctx, t.shards, func(ctx context.Context, sh *shard) ([]store.Row, error) {
-		rows, err := read(ctx, sh, func(c conn) ([]store.Row, error) { return locate(c, headerColumns, ids, storage.ScanRow) })
+		rows, err := read(ctx, sh, func(c conn) ([]store.Row, error) { return locate(c, headerColumns, ids, sqlbase.ScanRow) })
 		// Locking a row that another host has leased would delay that host's commit.
 		rows = slices.DeleteFunc(rows, unmatched)
 		if len(rows) == 0 {
 			return nil, err
 		}
 		return change(ctx, sh, func(c conn) ([]store.Row, error) {
-			locked, err := find(c, queueTable, headerColumns, rowRefs(rows), skipLocked, storage.ScanRow)
+			locked, err := find(c, queueTable, headerColumns, rowRefs(rows), skipLocked, sqlbase.ScanRow)
 			if err != nil {
 				return nil, err
 			}
@@ -195,13 +195,13 @@ func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) (
 	for i := range rows {
 		r := &rows[i]
 		change := changes[r.ID]
-		storage.Apply(change, r, now)
+		sqlbase.Apply(change, r, now)
 		values := map[string]any{
 			"due": r.Due.UnixMicro(), "attempts": r.Attempts, "pos": r.Pos,
-			"status": storage.NullIfEmpty(r.Status), "status_due": r.Due.UnixMicro(), "crashes": r.Crashes,
+			"status": sqlbase.NullIfEmpty(r.Status), "status_due": r.Due.UnixMicro(), "crashes": r.Crashes,
 		}
 		if change.SetError {
-			values["last_error"] = storage.NullIfEmpty(change.Error)
+			values["last_error"] = sqlbase.NullIfEmpty(change.Error)
 		}
 		updates[i] = rowUpdate{refs[i], values}
 	}
@@ -213,7 +213,7 @@ func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) (
 
 func rowRefs(rows []store.Row) (refs []ref) {
 	for _, r := range rows {
-		refs = append(refs, ref{id: r.ID, home: string(storage.RowID(r.Kind, r.Key)), size: r.Size})
+		refs = append(refs, ref{id: r.ID, home: string(sqlbase.RowID(r.Kind, r.Key)), size: r.Size})
 	}
 	return refs
 }
@@ -237,11 +237,11 @@ func (c conn) withBodies(rows []store.Row, wanted func(id string) bool) (found [
 // oldestRows returns an operation that reads the first messages, and as many late alarms.
 func oldestRows(columns, kind string, limit int) operation[rowPage] {
 	return paging(func(c conn, now int64) ([]store.Row, error) {
-		messages, err := query(c, storage.ScanRow, c.oldest(columns), []byte(kind), false, now, limit)
+		messages, err := query(c, sqlbase.ScanRow, c.oldest(columns), []byte(kind), false, now, limit)
 		if err != nil {
 			return nil, err
 		}
-		alarms, err := query(c, storage.ScanRow, c.oldest(columns), []byte(kind), true, now, limit)
+		alarms, err := query(c, sqlbase.ScanRow, c.oldest(columns), []byte(kind), true, now, limit)
 		return append(messages, alarms...), err
 	})
 }
@@ -251,7 +251,7 @@ func (t shardedQueue) List(ctx context.Context, kind string, limit int) ([]store
 	if err != nil {
 		return nil, wrap("pending", err)
 	}
-	headers, _ := merge(pages, storage.CreatedOrder, limit)
+	headers, _ := merge(pages, sqlbase.CreatedOrder, limit)
 	rows, err := read(ctx, t.shards.all()[0], func(c conn) ([]store.Row, error) {
 		return c.withBodies(headers, func(string) bool { return true })
 	})
@@ -263,25 +263,25 @@ func (t shardedQueue) Measure(ctx context.Context, kind string) (b store.Backlog
 		pages, err := askAll(ctx, t.shards, op)
 		for _, p := range pages {
 			for _, r := range p.rows {
-				storage.Tally(&b, r, n, p.now)
+				sqlbase.Tally(&b, r, n, p.now)
 			}
 		}
 		return err
 	}
-	err := tally(oldestRows(tallyColumns, kind, storage.MaxCount), 1)
-	if err == nil && b.Messages+b.LateAlarms+b.Parked >= storage.MaxCount {
+	err := tally(oldestRows(tallyColumns, kind, sqlbase.MaxCount), 1)
+	if err == nil && b.Messages+b.LateAlarms+b.Parked >= sqlbase.MaxCount {
 		err = tally(paging(func(c conn, _ int64) ([]store.Row, error) {
-			return query(c, storage.ScanRow, `SELECT `+tallyColumns+c.fromQueue("by_due", `kind = ?`)+` ORDER BY due LIMIT 1`, []byte(kind))
+			return query(c, sqlbase.ScanRow, `SELECT `+tallyColumns+c.fromQueue("by_due", `kind = ?`)+` ORDER BY due LIMIT 1`, []byte(kind))
 		}), 0)
 	}
 	return b, wrap("backlog", err)
 }
 
 func (t shardedQueue) Find(ctx context.Context, ids []string) ([]store.Row, error) {
-	if has, err := t.has(ctx, storage.StatusFile); !has {
+	if has, err := t.has(ctx, sqlbase.StatusFile); !has {
 		return nil, wrap("find rows", err)
 	}
 	ids = slices.Clone(ids) // a statement may outlive the call
-	lists, err := askAll(ctx, t.shards, reading(func(c conn) ([]store.Row, error) { return locate(c, errorColumns, ids, storage.ScanRow) }))
+	lists, err := askAll(ctx, t.shards, reading(func(c conn) ([]store.Row, error) { return locate(c, errorColumns, ids, sqlbase.ScanRow) }))
 	return slices.Concat(lists...), wrap("find rows", err)
 }

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const idLen = sha256.Size
@@ -25,8 +25,8 @@ func allIDs() idRange {
 }
 
 // readRanges returns the ranges of the shards that serve a keyspace, in order.
-func readRanges(ctx context.Context, db *storage.DB, keyspace string) ([]idRange, error) {
-	names, err := storage.QueryAll(ctx, db, storage.ScanValue[string], `SHOW VITESS_SHARDS`)
+func readRanges(ctx context.Context, db *sqlbase.DB, keyspace string) ([]idRange, error) {
+	names, err := sqlbase.QueryAll(ctx, db, sqlbase.ScanValue[string], `SHOW VITESS_SHARDS`)
 	// A session that targets one shard forwards the statement to its server.
 	if number(err) == syntaxError || strings.ContainsAny(keyspace, "@:/[") {
 		return nil, errors.New("the data source name selects a shard or replicas, want the primaries of a whole keyspace")
@@ -60,7 +60,7 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 	slices.SortFunc(ranges, func(a, b idRange) int { return strings.Compare(a.first, b.first) })
 	ranges = slices.CompactFunc(ranges, func(a, b idRange) bool { return a.first == b.first })
 	if len(ranges) == 0 || ranges[0].first != allIDs().first {
-		return nil, storage.Unavailable(fmt.Errorf("the gateway lists no first shard of the keyspace %s", keyspace))
+		return nil, sqlbase.Unavailable(fmt.Errorf("the gateway lists no first shard of the keyspace %s", keyspace))
 	}
 	for i, next := range ranges[1:] {
 		last := new(big.Int).SetBytes([]byte(next.first))

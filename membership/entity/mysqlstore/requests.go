@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 var requestsTable = table{
-	name: "{requests}", suffix: storage.RequestsSuffix, home: "home", columns: `home, name, content, moved, expires, result`,
+	name: "{requests}", suffix: sqlbase.RequestsSuffix, home: "home", columns: `home, name, content, moved, expires, result`,
 	replace: replacing("content", "moved", "expires", "result"),
 }
 
@@ -29,9 +29,9 @@ func (t shardedRequests) Read(ctx context.Context, q store.RequestQuery) ([]stor
 	if err != nil {
 		return nil, wrap("read request IDs", err)
 	}
-	scan := func(rows *sql.Rows, r *store.Request) error { return storage.ScanRequest(rows, r) }
-	rows, err := read(storage.InGroup(ctx, storage.RequestsGroup), sh, current(func(c conn) ([]store.Request, error) {
-		return query(c, scan, statement, q.MaxResult, storage.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit)
+	scan := func(rows *sql.Rows, r *store.Request) error { return sqlbase.ScanRequest(rows, r) }
+	rows, err := read(sqlbase.InGroup(ctx, sqlbase.RequestsGroup), sh, current(func(c conn) ([]store.Request, error) {
+		return query(c, scan, statement, q.MaxResult, sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit)
 	}))
 	return rows, wrap("read request IDs", err)
 }
@@ -41,7 +41,7 @@ func (t shardedRequests) Write(ctx context.Context, kind, key string, rows []sto
 	if err != nil {
 		return wrap("write request IDs", err)
 	}
-	values := appendRequests(nil, storage.RowID(kind, key), rows)
+	values := appendRequests(nil, sqlbase.RowID(kind, key), rows)
 	_, err = change(ctx, sh, func(c conn) (struct{}, error) {
 		return struct{}{}, c.insert(requestsTable, values, requestsTable.replace)
 	})
@@ -56,7 +56,7 @@ func (t shardedRequests) Erase(ctx context.Context, kind, key string, e store.Er
 		return wrap("erase replies", err)
 	}
 	_, err = change(ctx, sh, func(c conn) (int, error) {
-		return c.exec(statement, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+		return c.exec(statement, sqlbase.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
 	})
 	return wrap("erase replies", err)
 }
@@ -111,7 +111,7 @@ func (b *batch) writeRequests() error {
 
 func appendRequests(values [][]any, home []byte, rows []store.Request) [][]any {
 	for _, row := range rows {
-		values = append(values, storage.RequestValues(home, row))
+		values = append(values, sqlbase.RequestValues(home, row))
 	}
 	return values
 }

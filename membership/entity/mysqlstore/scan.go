@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // Scan implements [entity.Scanner]. One page examines at most 2,000 keys of one shard, and ends at 4 MiB.
@@ -25,7 +25,7 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 
 // Purge implements [entity.Purger]. One page examines 2,000 keys of one shard.
 func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duration) (purged int, next string, err error) {
-	w := walk{table: statesTable, kindID: kindID(kind), cursor: cursor, limit: storage.BulkRows, size: `IF(deleted IS NULL, NULL, 0)`}
+	w := walk{table: statesTable, kindID: kindID(kind), cursor: cursor, limit: sqlbase.BulkRows, size: `IF(deleted IS NULL, NULL, 0)`}
 	sh, deleted, next, err := s.advance(ctx, w)
 	if len(deleted) == 0 {
 		return 0, next, wrap("purge", err)
@@ -97,12 +97,12 @@ func readPage[T any](ctx context.Context, s *Store, w walk, load func(conn, []re
 
 // advance returns the wanted rows of the next page, with their shard.
 func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, next string, err error) {
-	after, err := storage.ParseCursor(w.cursor, w.limit)
+	after, err := sqlbase.ParseCursor(w.cursor, w.limit)
 	if err != nil {
 		return nil, nil, "", err
 	}
 	sh = s.shards.of(string(after) + "\x00") // the least string that follows
-	limit := min(w.limit, storage.BulkRows)
+	limit := min(w.limit, sqlbase.BulkRows)
 	source, args := `FORCE INDEX (PRIMARY) WHERE`, slices.Clone(w.sizeArgs)
 	if w.kindID != nil {
 		source, args = `FORCE INDEX (by_kind) WHERE kind_id = ? AND`, append(args, w.kindID)
@@ -119,7 +119,7 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 		return nil, nil, "", sh.blame(err)
 	}
 
-	page := storage.Prefix(rows, limit, storage.PageBytes, func(r row) int { return r.size.V })
+	page := sqlbase.Prefix(rows, limit, sqlbase.PageBytes, func(r row) int { return r.size.V })
 	for _, r := range page {
 		if r.size.Valid {
 			wanted = append(wanted, ref{id: r.id, home: r.id, size: r.size.V})

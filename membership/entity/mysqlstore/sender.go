@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // send writes a batch, and decides the fate of each write.
-func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled bool) {
+func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled bool) {
 	// A lone statement may have no lock timeout. If one is waiting, further ones could occupy every connection.
 	if !stalled && sh.sendLone(session, writes) {
 		return
@@ -33,7 +33,7 @@ func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled
 	case errors.As(err, new(commitError)):
 		sh.db.Fail(b.writes, err, false)
 	case errors.Is(err, entity.ErrDocument):
-		storage.Isolate(b.writes, err, func(w *storage.Write) bool { return b.rejected[string(w.ID[:])] })
+		sqlbase.Isolate(b.writes, err, func(w *sqlbase.Write) bool { return b.rejected[string(w.ID[:])] })
 	case ctx.Err() != nil: // the deadline is not the caller's
 		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), true)
 	default:
@@ -42,11 +42,11 @@ func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled
 }
 
 // refuseUndeliverable fails the writes that send to a shard which is down, and returns the others.
-func (sh *shard) refuseUndeliverable(writes []*storage.Write) (rest []*storage.Write) {
+func (sh *shard) refuseUndeliverable(writes []*sqlbase.Write) (rest []*sqlbase.Write) {
 	for _, w := range writes {
 		for _, m := range w.Send {
 			if _, err := sh.peers.route(m.Kind, m.Key); err != nil {
-				w.Err = storage.NoEffect(err)
+				w.Err = sqlbase.NoEffect(err)
 			}
 		}
 		if w.Err == nil {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // minPacket is the least max_allowed_packet. A statement has a few MiB, which escaping can double.
@@ -21,10 +21,10 @@ const redoLog = "Innodb_redo_log_enabled"
 type settings map[string]string
 
 // readSettings returns the result of a SHOW statement.
-func readSettings(ctx context.Context, db *storage.DB, statement string) (settings, error) {
-	return storage.Read(ctx, db, func(ctx context.Context, session *storage.Session) (settings, error) {
+func readSettings(ctx context.Context, db *sqlbase.DB, statement string) (settings, error) {
+	return sqlbase.Read(ctx, db, func(ctx context.Context, session *sqlbase.Session) (settings, error) {
 		s := make(settings)
-		_, err := storage.Query(ctx, session.Conn, func(rows *sql.Rows, name *string) error {
+		_, err := sqlbase.Query(ctx, session.Conn, func(rows *sql.Rows, name *string) error {
 			var value sql.NullString
 			err := rows.Scan(name, &value)
 			s[*name] = strings.ToUpper(value.String)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
@@ -33,17 +33,17 @@ const (
 type shard struct {
 	idRange
 	peers *shardMap
-	db    *storage.DB
+	db    *sqlbase.DB
 
-	writes            *storage.Batcher
-	records, versions *storage.Reader
+	writes            *sqlbase.Batcher
+	records, versions *sqlbase.Reader
 	lastLone          atomic.Pointer[time.Time] // when a write outside a transaction last succeeded
 
 	fault   atomic.Pointer[error] // set from a poll that only other shards have answered, until a probe succeeds
 	probing atomic.Bool
 }
 
-func (sh *shard) conn(ctx context.Context, s *storage.Session) conn {
+func (sh *shard) conn(ctx context.Context, s *sqlbase.Session) conn {
 	return conn{engine: sh.peers.engine, ctx: ctx, session: s, shard: sh}
 }
 
@@ -57,7 +57,7 @@ func (sh *shard) down() error {
 	if sh.probing.CompareAndSwap(false, true) {
 		go sh.probe()
 	}
-	return storage.Unavailable(fmt.Errorf("the shard is down: %v", *fault))
+	return sqlbase.Unavailable(fmt.Errorf("the shard is down: %v", *fault))
 }
 
 func (sh *shard) probe() {
@@ -71,7 +71,7 @@ func (sh *shard) probe() {
 
 // sendWatched is like send, and prompts a survey if a batch that sends to another shard is slow or fails.
 // Polls are not enough to find a shard that is down: a host whose deliveries all wait makes none.
-func (sh *shard) sendWatched(session *storage.Session, writes []*storage.Write, stalled bool) {
+func (sh *shard) sendWatched(session *sqlbase.Session, writes []*sqlbase.Write, stalled bool) {
 	if !sh.peers.engine.vitess() || !slices.ContainsFunc(writes, sh.sendsElsewhere) {
 		sh.send(session, writes, stalled)
 		return
@@ -79,14 +79,14 @@ func (sh *shard) sendWatched(session *storage.Session, writes []*storage.Write, 
 	slow := time.AfterFunc(surveyPause, sh.peers.survey)
 	defer slow.Stop()
 	sh.send(session, writes, stalled)
-	if slices.ContainsFunc(writes, func(w *storage.Write) bool { return w.Err != nil }) {
+	if slices.ContainsFunc(writes, func(w *sqlbase.Write) bool { return w.Err != nil }) {
 		go sh.peers.survey()
 	}
 }
 
-func (sh *shard) sendsElsewhere(w *storage.Write) bool {
+func (sh *shard) sendsElsewhere(w *sqlbase.Write) bool {
 	return slices.ContainsFunc(w.Send, func(m entity.Message) bool {
-		id := string(storage.RowID(m.Kind, m.Key))
+		id := string(sqlbase.RowID(m.Kind, m.Key))
 		return id < sh.first || id > sh.last
 	})
 }
@@ -122,7 +122,7 @@ func (m *shardMap) all() []*shard {
 	return m.shards
 }
 
-func (m *shardMap) refresh(db *storage.DB) {
+func (m *shardMap) refresh(db *sqlbase.DB) {
 	ctx, cancel := context.WithTimeout(context.Background(), backgroundLimit)
 	defer cancel()
 	ranges, err := readRanges(ctx, db, m.engine.keyspace)
@@ -188,7 +188,7 @@ func (m *shardMap) of(id string) *shard {
 
 // route returns the shard of a key, and an error if that is down.
 func (m *shardMap) route(kind, key string) (*shard, error) {
-	sh := m.of(string(storage.RowID(kind, key)))
+	sh := m.of(string(sqlbase.RowID(kind, key)))
 	return sh, sh.blame(sh.down())
 }
 

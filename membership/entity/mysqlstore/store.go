@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -43,13 +43,13 @@ type Store struct {
 	*native
 	engine *engine
 	shards *shardMap
-	schema *storage.SchemaWatch
-	hosts  *storage.HostWatch
+	schema *sqlbase.SchemaWatch
+	hosts  *sqlbase.HostWatch
 
 	identified atomic.Bool // the record of the store's ID is known to exist
 }
 
-const defaultTable = storage.DefaultTable
+const defaultTable = sqlbase.DefaultTable
 
 var tableName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,52}$`)
 
@@ -100,7 +100,7 @@ func connect(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err := checkTable(c.Table); err != nil {
 		return nil, err
 	}
-	if err := storage.CheckConnections(c.MaxConns, c.ConnectTimeout); err != nil {
+	if err := sqlbase.CheckConnections(c.MaxConns, c.ConnectTimeout); err != nil {
 		return nil, err
 	}
 	if db == nil {
@@ -111,7 +111,7 @@ func connect(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
 	s := &Store{engine: e, shards: newShardMap(e, ranges)}
-	s.hosts = storage.WatchHosts(s, nil)
+	s.hosts = sqlbase.WatchHosts(s, nil)
 	return s, nil
 }
 

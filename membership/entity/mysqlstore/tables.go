@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 //go:embed schema.sql
@@ -58,7 +58,7 @@ func replacing(columns ...string) string {
 	return ` ON DUPLICATE KEY UPDATE ` + strings.Join(assignments, ", ")
 }
 
-func kindID(kind string) []byte { return storage.RowID(kind, "")[:16] }
+func kindID(kind string) []byte { return sqlbase.RowID(kind, "")[:16] }
 
 func stateValues(id []byte, r *entity.StoredRecord) []any {
 	var deleted any
@@ -69,7 +69,7 @@ func stateValues(id []byte, r *entity.StoredRecord) []any {
 }
 
 func queueRef(m *entity.Message) ref {
-	return ref{id: storage.QueueID(m), home: string(storage.RowID(m.Kind, m.Key))}
+	return ref{id: sqlbase.QueueID(m), home: string(sqlbase.RowID(m.Kind, m.Key))}
 }
 
 func queueValues(r ref, m *entity.Message, attempts int, created, due int64) []any {
@@ -123,12 +123,12 @@ func (s *Store) checkEngine(ctx context.Context, t table) error {
 }
 
 // storageEngine returns the ENGINE of a table, or "" if the server does not report it.
-func (s *Store) storageEngine(ctx context.Context, db *storage.DB, t table) (string, error) {
+func (s *Store) storageEngine(ctx context.Context, db *sqlbase.DB, t table) (string, error) {
 	if !s.engine.vitess() { // some SQL modes omit the engine from the table's definition
 		const statement = `SELECT COALESCE(engine, '') FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`
-		return storage.QueryOne(ctx, db, storage.ScanValue[string], statement, s.engine.database, s.engine.config.Table+t.suffix)
+		return sqlbase.QueryOne(ctx, db, sqlbase.ScanValue[string], statement, s.engine.database, s.engine.config.Table+t.suffix)
 	}
-	definition, err := storage.QueryOne(ctx, db, func(rows *sql.Rows, definition *string) error {
+	definition, err := sqlbase.QueryOne(ctx, db, func(rows *sql.Rows, definition *string) error {
 		return rows.Scan(new(string), definition)
 	}, s.engine.fill(`SHOW CREATE TABLE `+t.name))
 	_, options, _ := strings.Cut(definition, "\n) ENGINE=")
@@ -178,9 +178,9 @@ func (c conn) tryWrite(t table, r ref) error {
 	var rows [][]any
 	switch t {
 	case statesTable:
-		rows = append(rows, stateValues([]byte(r.id), &entity.StoredRecord{Kind: storage.IDKind}))
+		rows = append(rows, stateValues([]byte(r.id), &entity.StoredRecord{Kind: sqlbase.IDKind}))
 	case queueTable:
-		rows = append(rows, queueValues(r, &entity.Message{Kind: storage.IDKind}, 0, 0, 0))
+		rows = append(rows, queueValues(r, &entity.Message{Kind: sqlbase.IDKind}, 0, 0, 0))
 	}
 	if err := c.insert(t, rows, t.replace); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 //go:embed documents.sql
@@ -49,7 +49,7 @@ func (s *TxStore) EnableDocuments(ctx context.Context) error {
 
 func (s *TxStore) enableDocuments(ctx context.Context) error {
 	t := s.table
-	complete, err := storage.QueryOne(ctx, s.pool, storage.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
+	complete, err := sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
 		t.quoted("_docs"), t.quoted(documentsFunction))
 	if err != nil {
 		return err
@@ -76,12 +76,12 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 
 // hasDocuments reports whether the table of documents exists.
 func (s *TxStore) hasDocuments(ctx context.Context) (bool, error) {
-	return storage.QueryOne(ctx, s.pool, storage.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL`, s.table.quoted("_docs"))
+	return sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL`, s.table.quoted("_docs"))
 }
 
 // ScanDocuments implements [entity.DocumentStore]. A complete scan reads the documents of every kind.
 func (s *TxStore) ScanDocuments(ctx context.Context, kind, cursor string, limit int) (page []entity.Document, next string, err error) {
-	after, err := storage.ParseCursor(cursor, limit)
+	after, err := sqlbase.ParseCursor(cursor, limit)
 	if err != nil {
 		return nil, "", wrap("scan documents", err)
 	}
@@ -92,9 +92,9 @@ func (s *TxStore) ScanDocuments(ctx context.Context, kind, cursor string, limit 
 		id []byte
 		entity.Document
 	}
-	rows, err := storage.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
+	rows, err := sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.id, &r.Key, &r.JSON)
-	}, s.sql.scanDocuments, blob(after), []byte(kind), min(limit, storage.BulkRows), storage.PageBytes)
+	}, s.sql.scanDocuments, blob(after), []byte(kind), min(limit, sqlbase.BulkRows), sqlbase.PageBytes)
 	for _, r := range rows {
 		if r.JSON != nil {
 			page = append(page, r.Document)
@@ -106,7 +106,7 @@ func (s *TxStore) ScanDocuments(ctx context.Context, kind, cursor string, limit 
 
 // writeDocuments gives each of the records exactly its document.
 func (s *TxStore) writeDocuments(ctx context.Context, records []entity.StoredRecord) error {
-	needed, err := storage.PrepareDocuments(ctx, records, s.hasDocuments, s.enableDocuments)
+	needed, err := sqlbase.PrepareDocuments(ctx, records, s.hasDocuments, s.enableDocuments)
 	if !needed {
 		return err
 	}
@@ -115,9 +115,9 @@ func (s *TxStore) writeDocuments(ctx context.Context, records []entity.StoredRec
 		var ids []byte
 		var changes objects
 		for _, r := range records {
-			id := storage.RowID(r.Kind, r.Key)
+			id := sqlbase.RowID(r.Kind, r.Key)
 			ids = append(ids, id...)
-			changes.addDocument(id, r.Kind, r.Key, storage.CleanDocument(r.Document))
+			changes.addDocument(id, r.Kind, r.Key, sqlbase.CleanDocument(r.Document))
 		}
 		if _, err := s.pool.Exec(ctx, s.sql.writeDocuments, ids, changes.bytes()); err != nil {
 			return err
@@ -128,8 +128,8 @@ func (s *TxStore) writeDocuments(ctx context.Context, records []entity.StoredRec
 
 // addDocument adds a change for the function in documents.sql. The document is valid JSON, or empty.
 func (o *objects) addDocument(id []byte, kind, key string, doc []byte) {
-	text := storage.Text(key)
-	*o = fmt.Appendf(*o, `,{"id":"\\x%x","kind":"\\x%x","key":"\\x%x"`, id, storage.Text(kind), text)
+	text := sqlbase.Text(key)
+	*o = fmt.Appendf(*o, `,{"id":"\\x%x","kind":"\\x%x","key":"\\x%x"`, id, sqlbase.Text(kind), text)
 	if text != key {
 		*o = fmt.Appendf(*o, `,"raw_key":"\\x%x"`, key)
 	}
@@ -140,11 +140,11 @@ func (o *objects) addDocument(id []byte, kind, key string, doc []byte) {
 }
 
 // rejectDocuments decides the fate of a batch for which the function in documents.sql has returned err.
-func rejectDocuments(batch []*storage.Write, err error) {
+func rejectDocuments(batch []*sqlbase.Write, err error) {
 	text := err.Error()
-	suspect := func(w *storage.Write) bool { return strings.Contains(text, hex.EncodeToString(w.ID[:])) }
+	suspect := func(w *sqlbase.Write) bool { return strings.Contains(text, hex.EncodeToString(w.ID[:])) }
 	if !slices.ContainsFunc(batch, suspect) {
-		suspect = func(w *storage.Write) bool { return w.SetDocument }
+		suspect = func(w *sqlbase.Write) bool { return w.SetDocument }
 	}
-	storage.Isolate(batch, storage.Rejected(err), suspect)
+	sqlbase.Isolate(batch, sqlbase.Rejected(err), suspect)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // The package imports no driver, so this file recognizes their peculiarities by reflection and by text.
@@ -48,7 +48,7 @@ func discard(conn *sql.Conn) {
 		}
 		return nil
 	})
-	storage.Discard(conn)
+	sqlbase.Discard(conn)
 }
 
 // unsent reports whether lib/pq has refused a statement, because the previous one never ended. That

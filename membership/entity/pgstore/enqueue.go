@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// A statement of EnqueueMany takes no further message once it has enqueueRows, or [storage.PageBytes].
+// A statement of EnqueueMany takes no further message once it has enqueueRows, or [sqlbase.PageBytes].
 const enqueueRows = 5000
 
 // NewEnqueuer returns the part of a [TxStore] that enqueues, for a process that hosts no kind. It creates
@@ -33,16 +33,16 @@ func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, 
 	s, err := openEnqueuer(ctx, pool, locks, name)
 	err = locks.endStart(err)
 	if errors.Is(err, sql.ErrNoRows) || sqlState(err) == undefinedTable {
-		err = storage.Unavailable(errors.New("no host or migration has created it with its queue"))
+		err = sqlbase.Unavailable(errors.New("no host or migration has created it with its queue"))
 	}
 	if err != nil {
 		return nil, startError(fmt.Errorf("check table %s: %w", name, err))
 	}
-	s.hosts = storage.WatchHosts(s, c.Logger)
-	return storage.OnlyEnqueuer(s), nil
+	s.hosts = sqlbase.WatchHosts(s, c.Logger)
+	return sqlbase.OnlyEnqueuer(s), nil
 }
 
-func openEnqueuer(ctx context.Context, pool *storage.DB, locks *lockWatch, name string) (*TxStore, error) {
+func openEnqueuer(ctx context.Context, pool *sqlbase.DB, locks *lockWatch, name string) (*TxStore, error) {
 	t, err := findTable(ctx, pool, name)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func openEnqueuer(ctx context.Context, pool *storage.DB, locks *lockWatch, name 
 	locks.table.Store(&t)
 	s := &TxStore{Store: Store{pool: pool, sql: newStatements(t)}, table: t}
 	s.versions = pool.NewReader(&finder{s.sql.version, new(atomic.Bool)})
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
 	if err != nil {
 		return nil, err
 	}
@@ -85,20 +85,20 @@ func (s *TxStore) EnqueueMany(ctx context.Context, messages []entity.Message) er
 	return s.enqueuer().EnqueueMany(ctx, messages)
 }
 
-func (s *TxStore) enqueuer() storage.Enqueuer {
-	return storage.Enqueuer{Package: "pgstore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
+func (s *TxStore) enqueuer() sqlbase.Enqueuer {
+	return sqlbase.Enqueuer{Package: "pgstore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
 }
 
-func (s *TxStore) in(tx entity.Execer) storage.Enqueuer {
-	return s.enqueuer().Through(tx, func(_ context.Context, messages []entity.Message) ([]storage.Insert, error) {
+func (s *TxStore) in(tx entity.Execer) sqlbase.Enqueuer {
+	return s.enqueuer().Through(tx, func(_ context.Context, messages []entity.Message) ([]sqlbase.Insert, error) {
 		return s.inserts(messages), nil
 	})
 }
 
 func (s *TxStore) writeMessages(ctx context.Context, messages []entity.Message) error {
 	inserts := s.inserts(messages)
-	_, err := storage.Change(ctx, s.pool, func(ctx context.Context, session *storage.Session) (struct{}, error) {
-		run := func() error { return storage.ExecInserts(ctx, session.Conn, inserts) }
+	_, err := sqlbase.Change(ctx, s.pool, func(ctx context.Context, session *sqlbase.Session) (struct{}, error) {
+		run := func() error { return sqlbase.ExecInserts(ctx, session.Conn, inserts) }
 		if len(inserts) == 1 {
 			return struct{}{}, run()
 		}
@@ -108,12 +108,12 @@ func (s *TxStore) writeMessages(ctx context.Context, messages []entity.Message) 
 }
 
 // inserts copies the bodies, which some drivers still read after a context has ended.
-func (s *TxStore) inserts(messages []entity.Message) (inserts []storage.Insert) {
+func (s *TxStore) inserts(messages []entity.Message) (inserts []sqlbase.Insert) {
 	statements := s.sql.enqueue[s.schema.Current().Status]
 	if len(messages) == 1 {
-		return []storage.Insert{statements.insertOne(&messages[0])}
+		return []sqlbase.Insert{statements.insertOne(&messages[0])}
 	}
-	for _, chunk := range storage.Chunks(messages, enqueueRows, storage.PageBytes, storage.MessageSize) {
+	for _, chunk := range sqlbase.Chunks(messages, enqueueRows, sqlbase.PageBytes, sqlbase.MessageSize) {
 		inserts = append(inserts, statements.insertMany(chunk))
 	}
 	return inserts
@@ -125,8 +125,8 @@ type enqueueStatements struct{ one, many string }
 // newEnqueueStatements returns the statements for a queue with and without the column pos. They avoid now(),
 // which is the start of the application's transaction.
 func newEnqueueStatements(fill func(string) string) map[bool]enqueueStatements {
-	id := hex.EncodeToString(storage.RowID(storage.IDKind, storage.IDKey))
-	open := `{replan} AND NOT EXISTS (SELECT FROM {table} WHERE id = decode('` + id + `', 'hex') AND ` + storage.ClosedCondition(literal) + `)`
+	id := hex.EncodeToString(sqlbase.RowID(sqlbase.IDKind, sqlbase.IDKey))
+	open := `{replan} AND NOT EXISTS (SELECT FROM {table} WHERE id = decode('` + id + `', 'hex') AND ` + sqlbase.ClosedCondition(literal) + `)`
 	const one = `SELECT $1::text, $2::bytea, $3::bytea, $4::bytea, $5::bytea, greatest(clock_timestamp(), $6::text::timestamptz), $7::bigint`
 
 	// The first arrays hold the offsets of each message's fields in $1.
@@ -145,13 +145,13 @@ func newEnqueueStatements(fill func(string) string) map[bool]enqueueStatements {
 	}
 }
 
-func (s enqueueStatements) insertOne(m *entity.Message) storage.Insert {
+func (s enqueueStatements) insertOne(m *entity.Message) sqlbase.Insert {
 	body := append([]byte{}, m.Body...)
-	args := []any{m.ID, []byte(m.Kind), []byte(m.Key), []byte(m.Method), body, alarmText(m.Due), storage.EnqueuedPos(m)}
-	return storage.Insert{Text: s.one, Args: args}
+	args := []any{m.ID, []byte(m.Kind), []byte(m.Key), []byte(m.Method), body, alarmText(m.Due), sqlbase.EnqueuedPos(m)}
+	return sqlbase.Insert{Text: s.one, Args: args}
 }
 
-func (s enqueueStatements) insertMany(messages []entity.Message) storage.Insert {
+func (s enqueueStatements) insertMany(messages []entity.Message) sqlbase.Insert {
 	var data []byte
 	var offsets [5]array
 	var dues, positions array
@@ -165,13 +165,13 @@ func (s enqueueStatements) insertMany(messages []entity.Message) storage.Insert 
 			due = alarmText(m.Due)
 		}
 		dues = append(append(dues, ','), due...)
-		positions = strconv.AppendInt(append(positions, ','), storage.EnqueuedPos(&m), 10)
+		positions = strconv.AppendInt(append(positions, ','), sqlbase.EnqueuedPos(&m), 10)
 	}
 	args := []any{blob(data)}
 	for _, a := range append(offsets[:], dues, positions) {
 		args = append(args, a.String())
 	}
-	return storage.Insert{Text: s.many, Args: args}
+	return sqlbase.Insert{Text: s.many, Args: args}
 }
 
 // awaitEnqueues returns when the transactions that are now writing the queue have ended. It polls, because
@@ -180,12 +180,12 @@ func (s enqueueStatements) insertMany(messages []entity.Message) storage.Insert 
 // In a sealed store it also waits for those that have a snapshot, in which a later Enqueue may not see the seal.
 func (s *TxStore) awaitEnqueues(ctx context.Context) error {
 	const interval = 100 * time.Millisecond
-	sealed, err := storage.Sealed(ctx, s)
+	sealed, err := sqlbase.Sealed(ctx, s)
 	if err != nil {
 		return err
 	}
 	writers := func() ([]string, error) {
-		return storage.QueryAll(ctx, s.pool, storage.ScanValue[string], `SELECT virtualtransaction FROM pg_locks
+		return sqlbase.QueryAll(ctx, s.pool, sqlbase.ScanValue[string], `SELECT virtualtransaction FROM pg_locks
 			WHERE relation = to_regclass($1) AND mode = 'RowExclusiveLock'
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 			OR $2::boolean AND locktype = 'virtualxid' AND pid IN (SELECT pid FROM pg_stat_activity

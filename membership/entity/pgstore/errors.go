@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 var errStandby = errors.New("the server is a standby, want the primary")
@@ -66,7 +66,7 @@ func unusable(err error) bool {
 	if code := sqlState(err); code != "" {
 		return strings.HasPrefix(code, connectionException) || strings.HasPrefix(code, sessionTerminated)
 	}
-	return storage.Disconnected(err) || closedByPgx(err)
+	return sqlbase.Disconnected(err) || closedByPgx(err)
 }
 
 // busy reports whether the server has refused or canceled a statement for a reason that passes by

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // leaseStatements holds the SQL of the methods of [entity.LeaseStore]. None of it is in a function,
@@ -62,7 +62,7 @@ type leaseChange struct {
 
 func newLeaseChange(c entity.QueueChange) leaseChange {
 	row := leaseChange{
-		ID: storage.ChangedID(c), OldAttempts: c.OldAttempts,
+		ID: sqlbase.ChangedID(c), OldAttempts: c.OldAttempts,
 		Delay: c.Delay.Microseconds(), Attempts: c.Attempts, WithBody: c.WithBody, Mark: max(c.Mark, 0),
 	}
 	if !c.OldDue.IsZero() {
@@ -94,7 +94,7 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 		readOnly bool
 		entry    entity.QueueEntry
 	}
-	results, err := storage.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *result) error {
+	results, err := sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *result) error {
 		var kind, key []byte
 		var due int64
 		e := &r.entry
@@ -115,7 +115,7 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 			list = append(list, r.entry)
 		}
 	}
-	storage.SortByDue(list)
+	sqlbase.SortByDue(list)
 	return list, now, nil
 }
 
@@ -138,7 +138,7 @@ func (s *TxStore) reschedule(ctx context.Context, changes []entity.QueueChange) 
 	list := make([]leaseChange, 0, len(changes))
 	for _, c := range changes {
 		row := newLeaseChange(c)
-		if storage.IsHex(row.ID) { // the server rejects some other strings
+		if sqlbase.IsHex(row.ID) { // the server rejects some other strings
 			list = append(list, row)
 		}
 	}
@@ -146,7 +146,7 @@ func (s *TxStore) reschedule(ctx context.Context, changes []entity.QueueChange) 
 	if err != nil {
 		return nil, err
 	}
-	return storage.QueryAll(ctx, s.pool, func(rows *sql.Rows, m *entity.Message) error {
+	return sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, m *entity.Message) error {
 		var created, due int64
 		err := rows.Scan(&m.ID, &m.Kind, &m.Key, &m.Method, &m.Body, &created, &due, &m.Attempts)
 		m.Created, m.Due = time.UnixMicro(created), time.UnixMicro(due)
@@ -156,6 +156,6 @@ func (s *TxStore) reschedule(ctx context.Context, changes []entity.QueueChange) 
 
 // Kinds implements [entity.LeaseStore].
 func (s *TxStore) Kinds(ctx context.Context) ([]string, error) {
-	kinds, err := storage.QueryAll(ctx, s.pool, storage.ScanValue[string], s.sql.kinds, blob(nil))
+	kinds, err := sqlbase.QueryAll(ctx, s.pool, sqlbase.ScanValue[string], s.sql.kinds, blob(nil))
 	return kinds, wrap("list kinds", err)
 }

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
@@ -27,11 +27,11 @@ const (
 // A statement locks its tables before it can set a lock timeout, and a transaction that sets one first
 // costs two more round trips. So the store uses such transactions only while it knows of a lock.
 type lockWatch struct {
-	pool     *storage.DB
+	pool     *sqlbase.DB
 	table    atomic.Pointer[table] // nil until the constructor has found it
 	open     atomic.Bool           // the constructor has succeeded
 	watching atomic.Bool
-	found    atomic.Pointer[storage.LockError]
+	found    atomic.Pointer[sqlbase.LockError]
 }
 
 // endStart takes the result of a constructor, and adds the locked table to a timeout.
@@ -62,8 +62,8 @@ func (w *lockWatch) run(f func() error) error {
 	return w.blame(explain(err))
 }
 
-// withLockTimeout is a [storage.AroundFunc] that limits a statement's wait for its tables.
-func (w *lockWatch) withLockTimeout(ctx context.Context, s *storage.Session, f func() error) error {
+// withLockTimeout is a [sqlbase.AroundFunc] that limits a statement's wait for its tables.
+func (w *lockWatch) withLockTimeout(ctx context.Context, s *sqlbase.Session, f func() error) error {
 	return w.run(func() error { return inTransaction(ctx, s, beginBounded, f) })
 }
 
@@ -87,13 +87,13 @@ func (w *lockWatch) watch() {
 }
 
 // search returns a lock that blocks the writers of a table, or nil. A request that waits does so too.
-func (w *lockWatch) search(t table) *storage.LockError {
+func (w *lockWatch) search(t table) *sqlbase.LockError {
 	query := `SELECT suffix FROM unnest(ARRAY['', '_queue', '_docs', '_requests']) AS suffix
 		JOIN pg_locks ON relation = to_regclass(format('%I.%I', $1::text, $2::text || suffix))
 		WHERE locktype = 'relation' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 		AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') ORDER BY suffix`
-	suffix, err := storage.First(storage.Inspect(w.pool, func(ctx context.Context, s *storage.Session) ([]string, error) {
-		return storage.Query(ctx, s.Conn, storage.ScanValue[string], query, t.schema, t.name)
+	suffix, err := sqlbase.First(sqlbase.Inspect(w.pool, func(ctx context.Context, s *sqlbase.Session) ([]string, error) {
+		return sqlbase.Query(ctx, s.Conn, sqlbase.ScanValue[string], query, t.schema, t.name)
 	}))
 	if err != nil { // the overdue statement reports a fault of the server
 		return nil
@@ -101,25 +101,25 @@ func (w *lockWatch) search(t table) *storage.LockError {
 	return t.lockError(suffix, nil)
 }
 
-// blame turns a lock timeout into a [storage.LockError]. That would make a constructor repeat its statement.
+// blame turns a lock timeout into a [sqlbase.LockError]. That would make a constructor repeat its statement.
 func (w *lockWatch) blame(err error) error {
 	t := w.table.Load()
-	if !w.open.Load() || sqlState(err) != lockNotAvailable || storage.AsLock(err) != nil {
+	if !w.open.Load() || sqlState(err) != lockNotAvailable || sqlbase.AsLock(err) != nil {
 		return err
 	}
 	if suffix, ok := t.namedIn(errorContext(err)); ok {
 		return t.lockError(suffix, err)
 	}
 	// The statement may have waited for a second table, so the suffix is not certain.
-	lock := &storage.LockError{Err: err}
+	lock := &sqlbase.LockError{Err: err}
 	if found := w.found.Load(); found != nil {
 		lock.Table = found.Table
 	}
 	return lock
 }
 
-func (t table) lockError(suffix string, err error) *storage.LockError {
-	return &storage.LockError{Table: t.String() + suffix, Suffix: suffix, Err: err}
+func (t table) lockError(suffix string, err error) *sqlbase.LockError {
+	return &sqlbase.LockError{Table: t.String() + suffix, Suffix: suffix, Err: err}
 }
 
 // namedIn returns the suffix of the first of t's tables that the context of an error quotes.

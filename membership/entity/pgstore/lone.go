@@ -7,7 +7,7 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // maxLoneState is the size above which the function in schema.sql is cheaper than a plain statement, because
@@ -43,7 +43,7 @@ func newLoneStatements(fill func(string) string, intended string) loneStatements
 
 // lone returns the plain statement for w with its arguments, or "" if there is none. A write that
 // deletes from the queue has none, because only the function's settings make that use the index.
-func (s *statements) lone(w *storage.Write) (statement string, args []any) {
+func (s *statements) lone(w *sqlbase.Write) (statement string, args []any) {
 	if w.Swap || w.SetDocument || outgrowsFunction(w) || len(w.Consume) > 0 || w.OmitRecord || len(w.State) > maxLoneState {
 		return "", nil
 	}
@@ -61,7 +61,7 @@ func (s *statements) lone(w *storage.Write) (statement string, args []any) {
 }
 
 // queryLone runs a statement that returns the ID and the new version of w, or nothing after a conflict.
-func queryLone(conn *sql.Conn, w *storage.Write, statement string, args []any) error {
+func queryLone(conn *sql.Conn, w *sqlbase.Write, statement string, args []any) error {
 	result, err := conn.QueryContext(context.Background(), statement, args...)
 	if err != nil {
 		return markMissingRow(err)
@@ -81,4 +81,4 @@ func queryLone(conn *sql.Conn, w *storage.Write, statement string, args []any) e
 }
 
 // alarmText encodes the time of an alarm. Arithmetic on intervals would round distant times.
-func alarmText(t time.Time) string { return storage.AlarmTime(t).UTC().Format(time.RFC3339Nano) }
+func alarmText(t time.Time) string { return sqlbase.AlarmTime(t).UTC().Format(time.RFC3339Nano) }

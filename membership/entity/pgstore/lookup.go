@@ -7,26 +7,26 @@ import (
 	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// A finder implements [storage.Lookup].
+// A finder implements [sqlbase.Lookup].
 type finder struct {
 	lookup lookup
 	large  *atomic.Bool // the table has outgrown the small queries
 }
 
-func (f *finder) One(ctx context.Context, s *storage.Session, id []byte) (entity.Record, error) {
+func (f *finder) One(ctx context.Context, s *sqlbase.Session, id []byte) (entity.Record, error) {
 	scan := func(rows *sql.Rows, record *entity.Record) error { return f.scan(rows, record) }
-	return storage.First(storage.Query(ctx, s.Conn, scan, f.queries().one, id))
+	return sqlbase.First(sqlbase.Query(ctx, s.Conn, scan, f.queries().one, id))
 }
 
-func (f *finder) Many(ctx context.Context, s *storage.Session, ids []byte) ([]storage.ReadResult, error) {
+func (f *finder) Many(ctx context.Context, s *sqlbase.Session, ids []byte) ([]sqlbase.ReadResult, error) {
 	type row struct {
-		storage.ReadResult
+		sqlbase.ReadResult
 		position int
 	}
-	rows, err := storage.Query(ctx, s.Conn, func(rows *sql.Rows, r *row) error {
+	rows, err := sqlbase.Query(ctx, s.Conn, func(rows *sql.Rows, r *row) error {
 		return f.scan(rows, &r.Record, &r.Omitted, &r.position)
 	}, f.queries().many, ids)
 	if err != nil {
@@ -35,7 +35,7 @@ func (f *finder) Many(ctx context.Context, s *storage.Session, ids []byte) ([]st
 	if len(rows) != len(ids)/idLen {
 		return nil, errOtherResult
 	}
-	results := make([]storage.ReadResult, len(rows))
+	results := make([]sqlbase.ReadResult, len(rows))
 	for _, r := range rows {
 		results[r.position] = r.ReadResult
 	}
@@ -80,7 +80,7 @@ const noColumn = "NULL::bytea"
 
 func newLookup(t table, state, meta string) lookup {
 	columns := state + ` AS state, ` + meta + ` AS meta, version`
-	omitted := fmt.Sprintf(`coalesce(length(state), 0) + coalesce(length(meta), 0) > %d`, storage.MaxBatchedRecord)
+	omitted := fmt.Sprintf(`coalesce(length(state), 0) + coalesce(length(meta), 0) > %d`, sqlbase.MaxBatchedRecord)
 	variant := func(large, condition string) queries {
 		// The joins yield a row for a missing key too, which a standby may not have received yet.
 		return queries{

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 //go:embed migrations
@@ -29,7 +29,7 @@ func Migrations(table string) (fs.FS, error) {
 	if strings.Contains(table, ".") {
 		return nil, fmt.Errorf("pgstore: invalid table %q: omit the schema, and put it in the search_path of the migration tool", table)
 	}
-	return storage.Migrations(migrationFiles, cmp.Or(table, defaultTable)), nil
+	return sqlbase.Migrations(migrationFiles, cmp.Or(table, defaultTable)), nil
 }
 
 // Migrate applies the [Migrations] that the tables of c lack, while hosts keep using them. The hosts notice
@@ -44,7 +44,7 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	if err != nil {
 		return err
 	}
-	if s.schema.Current() == (storage.Schema{Status: true, Index: true, Requests: true}) {
+	if s.schema.Current() == (sqlbase.Schema{Status: true, Index: true, Requests: true}) {
 		return nil
 	}
 	if err := s.migrate(ctx, db); err != nil {
@@ -69,20 +69,20 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 	}
 	t := s.table
 	if has.OldFunction { // NewTx has tried, but tolerates a refusal
-		if err := t.runScript(ctx, db, t.migration(storage.TablesFile)); err != nil {
-			return fmt.Errorf("%s: %w", storage.TablesFile, err)
+		if err := t.runScript(ctx, db, t.migration(sqlbase.TablesFile)); err != nil {
+			return fmt.Errorf("%s: %w", sqlbase.TablesFile, err)
 		}
 	}
-	if err := t.runScript(ctx, db, t.migration(storage.StatusFile)); err != nil {
-		return fmt.Errorf("%s: %w", storage.StatusFile, err)
+	if err := t.runScript(ctx, db, t.migration(sqlbase.StatusFile)); err != nil {
+		return fmt.Errorf("%s: %w", sqlbase.StatusFile, err)
 	}
 	if !has.Index {
 		if err := t.buildIndex(ctx, db); err != nil {
-			return fmt.Errorf("%s: %w", storage.IndexFile, err)
+			return fmt.Errorf("%s: %w", sqlbase.IndexFile, err)
 		}
 	}
-	if err := t.runScript(ctx, db, t.migration(storage.RequestsFile)); err != nil {
-		return fmt.Errorf("%s: %w", storage.RequestsFile, err)
+	if err := t.runScript(ctx, db, t.migration(sqlbase.RequestsFile)); err != nil {
+		return fmt.Errorf("%s: %w", sqlbase.RequestsFile, err)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := storage.Sleep(ctx, 200*time.Millisecond); err != nil {
+		if err := sqlbase.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -121,14 +121,14 @@ func (t table) buildIndex(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 	// The statement cannot share a transaction with a change of the search_path.
-	_, err := db.ExecContext(ctx, strings.Replace(t.migration(storage.IndexFile), quote(t.name+"_queue"), t.quoted("_queue"), 1))
+	_, err := db.ExecContext(ctx, strings.Replace(t.migration(sqlbase.IndexFile), quote(t.name+"_queue"), t.quoted("_queue"), 1))
 	return err
 }
 
 // migration returns the text of a file for t, without the annotations for goose.
 func (t table) migration(file string) string {
 	var text strings.Builder
-	for line := range strings.Lines(storage.Migration(migrationFiles, file, t.name)) {
+	for line := range strings.Lines(sqlbase.Migration(migrationFiles, file, t.name)) {
 		if !strings.HasPrefix(line, "-- +goose") {
 			text.WriteString(line)
 		}
@@ -138,15 +138,15 @@ func (t table) migration(file string) string {
 
 // wholeSchema returns all migrations as a script that can run in a transaction. It is the body of schema.sql.
 func (t table) wholeSchema() string {
-	_, index, _ := strings.Cut(t.migration(storage.IndexFile), "CREATE INDEX CONCURRENTLY ")
-	index = `-- Building this index would block writes, so a queue that has rows needs ` + storage.IndexFile + ` instead.
+	_, index, _ := strings.Cut(t.migration(sqlbase.IndexFile), "CREATE INDEX CONCURRENTLY ")
+	index = `-- Building this index would block writes, so a queue that has rows needs ` + sqlbase.IndexFile + ` instead.
 DO $$
 BEGIN
 	IF NOT EXISTS (SELECT FROM ` + quote(t.name+"_queue") + `) THEN
 		CREATE INDEX ` + index + `	END IF;
 END $$;
 `
-	return strings.Join([]string{t.migration(storage.TablesFile), t.migration(storage.StatusFile), index, t.migration(storage.RequestsFile)}, "\n")
+	return strings.Join([]string{t.migration(sqlbase.TablesFile), t.migration(sqlbase.StatusFile), index, t.migration(sqlbase.RequestsFile)}, "\n")
 }
 
 // runScript runs statements in the schema of t, in one transaction.
@@ -158,13 +158,13 @@ func (t table) runScript(ctx context.Context, db *sql.DB, script string) error {
 }
 
 // detect reads the catalog, which needs no lock on the tables.
-func (s *TxStore) detect(ctx context.Context) (storage.Schema, error) {
+func (s *TxStore) detect(ctx context.Context) (sqlbase.Schema, error) {
 	const query = `SELECT
 		EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = 'pos'),
 		EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass($1) AND indexrelid = to_regclass($2) AND indisvalid),
 		coalesce(has_table_privilege(to_regclass($3), 'SELECT'), false),
 		NOT EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc($4) AND ` + revision + ` >= $5)`
-	return storage.QueryOne(ctx, s.pool, func(rows *sql.Rows, has *storage.Schema) error {
+	return sqlbase.QueryOne(ctx, s.pool, func(rows *sql.Rows, has *sqlbase.Schema) error {
 		return rows.Scan(&has.Status, &has.Index, &has.Requests, &has.OldFunction)
 	}, query, s.table.quoted("_queue"), s.table.quoted("_queue_pos"), s.table.quoted("_requests"), s.table.quoted("_commit_v1"), commitRevision)
 }

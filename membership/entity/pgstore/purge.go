@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // purgeStatements holds the SQL of [TxStore.Purge]. As for a scan, only deletedOfKind needs the index on kinds.
@@ -77,13 +77,13 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 		deleted bool
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.deleted) }
-	rows, err := storage.QueryAll(ctx, s.pool, scan, query, blob(after), blob([]byte(kind)), storage.BulkRows)
+	rows, err := sqlbase.QueryAll(ctx, s.pool, scan, query, blob(after), blob([]byte(kind)), sqlbase.BulkRows)
 	for _, r := range rows {
 		if r.deleted {
 			ids = append(ids, r.id)
 		}
 	}
-	if len(rows) == storage.BulkRows {
+	if len(rows) == sqlbase.BulkRows {
 		next = rows[len(rows)-1].id
 	}
 	return ids, next, err

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -21,17 +21,17 @@ func (s *TxStore) bind(ctx context.Context) (err error) {
 	s.native = new(native)
 	store.SetReadOnly(s.native, unwritable)
 	store.Bind(s.native, s, queueTable{s})
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
 	return err
 }
 
-// A queueTable implements [store.Table] and [store.Finder], with one statement for each call of a host.
+// A queueTable implements [store.QueueTable] and [store.Finder], with one statement for each call of a host.
 type queueTable struct{ *TxStore }
 
 // tableStatements holds the SQL of a [queueTable].
 type tableStatements struct{ oldestScheduled, newestScheduled, ready, held, change, list, measure, find string }
 
-// rowColumns returns the columns of [storage.ScanRow] for a row named q.
+// rowColumns returns the columns of [sqlbase.ScanRow] for a row named q.
 func rowColumns(lastError, body string) string {
 	return `q.id, q.kind, q.key, q.method, length(q.body), ` + micros("q.created") + `, ` + micros("q.due") + `, q.attempts, q.pos, q.status,
 		CASE WHEN q.status_due IS NOT NULL THEN ` + micros("q.status_due") + ` END, q.crashes, ` + lastError + `, ` + body
@@ -119,7 +119,7 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 		statement = t.sql.newestScheduled
 	}
 	rows, now, err := t.headers(ctx, statement, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), q.Within.Microseconds())
-	slices.SortStableFunc(rows, storage.ScheduledOrder(q))
+	slices.SortStableFunc(rows, sqlbase.ScheduledOrder(q))
 	return rows, now, wrap("list scheduled rows", err)
 }
 
@@ -130,7 +130,7 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 		highs = append(highs, arc.Last)
 	}
 	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), arrayText(lows), arrayText(highs), q.ArcLimit())
-	slices.SortStableFunc(rows, storage.ReadyOrder)
+	slices.SortStableFunc(rows, sqlbase.ReadyOrder)
 	return rows, now, wrap("list ready rows", err)
 }
 
@@ -159,7 +159,7 @@ func floor(from time.Time) any {
 
 // headers runs a query whose result includes a row for the server's time.
 func (t queueTable) headers(ctx context.Context, query string, args ...any) (rows []store.Row, now time.Time, err error) {
-	rows, err = storage.QueryAll(ctx, t.pool, storage.ScanRow, query, args...)
+	rows, err = sqlbase.QueryAll(ctx, t.pool, sqlbase.ScanRow, query, args...)
 	if i := slices.IndexFunc(rows, func(r store.Row) bool { return r.ID == "" }); i >= 0 {
 		now = rows[i].Due
 		rows = slices.Delete(rows, i, i+1)
@@ -186,7 +186,7 @@ func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store
 		if c.SetError {
 			row.Error = byteaText(c.Error)
 		}
-		if storage.IsHex(row.ID) { // the server rejects some other strings
+		if sqlbase.IsHex(row.ID) { // the server rejects some other strings
 			list = append(list, row)
 		}
 	}
@@ -200,11 +200,11 @@ func (t queueTable) queryList(ctx context.Context, statement string, list any) (
 	if err != nil {
 		return nil, err
 	}
-	return storage.QueryAll(ctx, t.pool, storage.ScanRow, statement, string(arg))
+	return sqlbase.QueryAll(ctx, t.pool, sqlbase.ScanRow, statement, string(arg))
 }
 
 func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	rows, err := storage.QueryAll(ctx, t.pool, storage.ScanRow, t.sql.list, blob([]byte(kind)), max(limit, 0))
+	rows, err := sqlbase.QueryAll(ctx, t.pool, sqlbase.ScanRow, t.sql.list, blob([]byte(kind)), max(limit, 0))
 	return rows, wrap("pending", err)
 }
 
@@ -214,16 +214,16 @@ func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, 
 		count  int
 		now    int64
 	}
-	groups, err := storage.QueryAll(ctx, t.pool, func(rows *sql.Rows, g *group) error {
+	groups, err := sqlbase.QueryAll(ctx, t.pool, func(rows *sql.Rows, g *group) error {
 		var created, due int64
 		r := &g.oldest
 		err := rows.Scan(&r.Method, &r.Status, &r.Attempts, &created, &due, &g.count, &g.now)
 		r.Created, r.Due = time.UnixMicro(created), time.UnixMicro(due)
 		r.StatusDue = r.Due
 		return err
-	}, t.sql.measure, blob([]byte(kind)), storage.MaxCount)
+	}, t.sql.measure, blob([]byte(kind)), sqlbase.MaxCount)
 	for _, g := range groups {
-		storage.Tally(&b, g.oldest, g.count, time.UnixMicro(g.now))
+		sqlbase.Tally(&b, g.oldest, g.count, time.UnixMicro(g.now))
 	}
 	return b, wrap("backlog", err)
 }

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -46,7 +46,7 @@ func insertRequests(param, condition string) string {
 func (o *objects) addRequests(home []byte, rows []store.Request) {
 	const format = `,{"home":"\\x%x","name":"\\x%x","content":"\\x%x","moved":%d,"expires":%d,"result":"\\x%x"}`
 	for _, row := range rows {
-		*o = fmt.Appendf(*o, format, storage.RequestValues(home, row)...)
+		*o = fmt.Appendf(*o, format, sqlbase.RequestValues(home, row)...)
 	}
 }
 
@@ -55,26 +55,26 @@ func (t requestTable) Exists() bool { return t.schema.Current().Requests }
 func (t requestTable) Read(ctx context.Context, q store.RequestQuery) ([]store.Request, error) {
 	scan := func(rows *sql.Rows, r *store.Request) error {
 		var standby bool
-		err := storage.ScanRequest(rows, r, &standby)
+		err := sqlbase.ScanRequest(rows, r, &standby)
 		if standby {
 			return errStandby
 		}
 		return err
 	}
-	ctx = storage.InGroup(ctx, storage.RequestsGroup)
-	rows, err := storage.QueryAll(ctx, t.pool, scan, t.sql.readRequests, storage.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult)
+	ctx = sqlbase.InGroup(ctx, sqlbase.RequestsGroup)
+	rows, err := sqlbase.QueryAll(ctx, t.pool, scan, t.sql.readRequests, sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult)
 	return rows, wrap("read request IDs", err)
 }
 
 func (t requestTable) Write(ctx context.Context, kind, key string, rows []store.Request) error {
 	var list objects
-	list.addRequests(storage.RowID(kind, key), rows)
+	list.addRequests(sqlbase.RowID(kind, key), rows)
 	_, err := t.pool.Exec(ctx, t.sql.writeRequests, list.arg())
 	return wrap("write request IDs", err)
 }
 
 func (t requestTable) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
-	_, err := t.pool.Exec(ctx, t.sql.eraseRequests, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+	_, err := t.pool.Exec(ctx, t.sql.eraseRequests, sqlbase.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
 	return wrap("erase replies", err)
 }
 

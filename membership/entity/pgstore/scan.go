@@ -8,7 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
@@ -54,7 +54,7 @@ func newScanStatements(t table) scanStatements {
 // Scan implements [entity.Scanner]. One page examines at most 4,096 rows, and ends at 4 MiB.
 // If the table lacks the index on kinds, a complete scan reads the rows of every kind.
 func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
-	after, err := storage.ParseCursor(cursor, limit)
+	after, err := sqlbase.ParseCursor(cursor, limit)
 	if err != nil {
 		return nil, "", wrap("scan", err)
 	}
@@ -71,15 +71,15 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 		id, key, state []byte
 		last           bool // of the examined rows, although the table may have more
 	}
-	rows, err := storage.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
+	rows, err := sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.id, &r.key, &r.state, &r.last)
-	}, query, blob(after), blob([]byte(kind)), limit, storage.PageBytes)
+	}, query, blob(after), blob([]byte(kind)), limit, sqlbase.PageBytes)
 	size := 0
 	for _, r := range rows {
 		if len(r.state) > 0 {
 			page, size = append(page, entity.Entry{Key: string(r.key), State: r.state}), size+len(r.key)+len(r.state)
 		}
-		if r.last || len(page) == limit || size >= storage.PageBytes {
+		if r.last || len(page) == limit || size >= sqlbase.PageBytes {
 			next = hex.EncodeToString(r.id)
 		}
 	}
@@ -88,7 +88,7 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 
 // findIndex updates s.indexed.
 func (s *Store) findIndex(ctx context.Context) error {
-	indexed, err := storage.QueryOne(ctx, s.pool, storage.ScanValue[bool], hasKindIndex, s.sql.scanned)
+	indexed, err := sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], hasKindIndex, s.sql.scanned)
 	if err == nil {
 		s.indexed.Store(indexed)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // contentionPeriod is the time after a write has met a lock during which batches look for locks first.
@@ -22,11 +22,11 @@ const contentionPeriod = 5 * time.Second
 //
 // It takes no context, because a sent write must never be canceled. A cancellation ends the
 // server's wait for a synchronous standby, and exposes a commit that a failover would lose.
-type writeFunc func(s *statements, conn *sql.Conn, batch []*storage.Write, stalled bool) error
+type writeFunc func(s *statements, conn *sql.Conn, batch []*sqlbase.Write, stalled bool) error
 
-// A sender connects a [storage.Batcher] to the server.
+// A sender connects a [sqlbase.Batcher] to the server.
 type sender struct {
-	pool  *storage.DB
+	pool  *sqlbase.DB
 	locks *lockWatch
 	table table
 	sql   *statements
@@ -35,10 +35,16 @@ type sender struct {
 	contended atomic.Pointer[time.Time] // when a write last met a lock
 }
 
-func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled bool) {
+// send writes a batch in one statement, and records the outcome in each write.
+//
+// Suppose that an application's transaction has locked the row of one key. The first batch with that key waits until
+// the lock timeout, and none of its writes takes effect. Sending the same batch again would starve the other keys for
+// as long as the lock lasts. So for the next contentionPeriod, send first asks which rows are locked, and postpones
+// only their writes.
+func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled bool) {
 	last := s.contended.Load()
 	if last != nil && time.Since(*last) < contentionPeriod {
-		batch = s.postponeLocked(session, batch)
+		batch = s.postponeBlocked(session, batch)
 	}
 	if len(batch) == 0 {
 		return
@@ -54,9 +60,9 @@ func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled 
 		batch[0].Version = 0 // a conflict
 	case sqlState(err) == documentRejected:
 		rejectDocuments(batch, err)
-	case storage.AsLock(err) != nil:
+	case sqlbase.AsLock(err) != nil:
 		s.contended.Store(new(time.Now()))
-		storage.Block(batch, storage.AsLock(err))
+		sqlbase.Block(batch, sqlbase.AsLock(err))
 	default:
 		s.fail(session, batch, err)
 	}
@@ -67,25 +73,25 @@ type rowSet struct {
 	suffix string
 	id     string // converts the text hex to an ID
 	mode   string // the lock that the write takes
-	of     func(*storage.Write) []string
+	of     func(*sqlbase.Write) []string
 }
 
 var rowSets = [...]rowSet{
 	{"", `decode(hex, 'hex')`, `NO KEY UPDATE`, stateRows},
-	{storage.QueueSuffix, `hex`, `UPDATE`, queueRows},
-	{storage.DocumentsSuffix, `decode(hex, 'hex')`, `NO KEY UPDATE`, documentRows},
+	{sqlbase.QueueSuffix, `hex`, `UPDATE`, queueRows},
+	{sqlbase.DocumentsSuffix, `decode(hex, 'hex')`, `NO KEY UPDATE`, documentRows},
 }
 
-// postponeLocked postpones the writes that need a row which another session has locked, and
+// postponeBlocked postpones the writes that need a row which another session has locked, and
 // returns the others. One locked row would otherwise delay its whole batch until the lock timeout.
-func (s *sender) postponeLocked(session *storage.Session, batch []*storage.Write) []*storage.Write {
+func (s *sender) postponeBlocked(session *sqlbase.Session, batch []*sqlbase.Write) []*sqlbase.Write {
 	for _, set := range rowSets {
 		locked, err := s.lockedRows(session, set, batch)
 		if err != nil {
 			s.failSearch(batch, err)
 			return nil
 		}
-		var free []*storage.Write
+		var free []*sqlbase.Write
 		for _, w := range batch {
 			if slices.ContainsFunc(set.of(w), func(id string) bool { return locked[id] }) {
 				s.contended.Store(new(time.Now()))
@@ -100,9 +106,9 @@ func (s *sender) postponeLocked(session *storage.Session, batch []*storage.Write
 }
 
 // failSearch settles a batch for which lockedRows has returned err.
-func (s *sender) failSearch(batch []*storage.Write, err error) {
-	if lock := storage.AsLock(err); lock != nil {
-		storage.Block(batch, lock)
+func (s *sender) failSearch(batch []*sqlbase.Write, err error) {
+	if lock := sqlbase.AsLock(err); lock != nil {
+		sqlbase.Block(batch, lock)
 		return
 	}
 	if unusable(err) {
@@ -115,7 +121,7 @@ func (s *sender) failSearch(batch []*storage.Write, err error) {
 }
 
 // lockedRows returns the hexadecimal IDs of the rows that a batch needs, and that cannot be locked.
-func (s *sender) lockedRows(session *storage.Session, set rowSet, batch []*storage.Write) (map[string]bool, error) {
+func (s *sender) lockedRows(session *sqlbase.Session, set rowSet, batch []*sqlbase.Write) (map[string]bool, error) {
 	var ids []string
 	for _, w := range batch {
 		ids = append(ids, set.of(w)...)
@@ -135,7 +141,7 @@ func (s *sender) lockedRows(session *storage.Session, set rowSet, batch []*stora
 	defer cancel()
 	locked := make(map[string]bool)
 	err := session.Run(ctx, func() error {
-		found, err := storage.Query(ctx, session.Conn, storage.ScanValue[string], query, strings.Join(ids, ","))
+		found, err := sqlbase.Query(ctx, session.Conn, sqlbase.ScanValue[string], query, strings.Join(ids, ","))
 		if sqlState(err) == lockNotAvailable {
 			return s.table.lockError(set.suffix, err)
 		}
@@ -147,9 +153,9 @@ func (s *sender) lockedRows(session *storage.Session, set rowSet, batch []*stora
 	return locked, err
 }
 
-func stateRows(w *storage.Write) []string { return []string{hex.EncodeToString(w.ID[:])} }
+func stateRows(w *sqlbase.Write) []string { return []string{hex.EncodeToString(w.ID[:])} }
 
-func documentRows(w *storage.Write) []string {
+func documentRows(w *sqlbase.Write) []string {
 	if w.SetDocument {
 		return stateRows(w)
 	}
@@ -157,7 +163,7 @@ func documentRows(w *storage.Write) []string {
 }
 
 // queueRows returns the IDs of the existing rows of the queue that w may change.
-func queueRows(w *storage.Write) []string {
+func queueRows(w *sqlbase.Write) []string {
 	if w.SetAlarm {
 		return append(slices.Clip(w.Consume), hex.EncodeToString(w.ID[:]))
 	}
@@ -165,7 +171,7 @@ func queueRows(w *storage.Write) []string {
 }
 
 // fail decides the fate of each write in a statement that failed with err.
-func (s *sender) fail(session *storage.Session, batch []*storage.Write, err error) {
+func (s *sender) fail(session *sqlbase.Session, batch []*sqlbase.Write, err error) {
 	code := sqlState(err)
 	noEffect := rolledBack(code) || unsent(err) || errors.Is(err, entity.ErrStore)
 	if strings.HasPrefix(code, insufficientResources) {

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // The timeout frees the row locks of a host that is paused or cut off before its COMMIT.
@@ -21,10 +21,10 @@ const beginBounded = beginStatement + `; SET LOCAL lock_timeout = '500ms'`
 
 // newPool returns the pool of a store, and its watch. While pinned is set, the pool runs each statement in a
 // transaction; see [splitsStatements].
-func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch) {
+func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch) {
 	w := new(lockWatch)
-	w.pool = storage.NewDB(storage.DBConfig{
-		PoolConfig: storage.PoolConfig{
+	w.pool = sqlbase.NewDB(sqlbase.DBConfig{
+		PoolConfig: sqlbase.PoolConfig{
 			DB:             db,
 			MaxConns:       c.MaxConns,
 			ConnectTimeout: c.ConnectTimeout,
@@ -36,7 +36,7 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch
 		},
 		Transient:   lostRace,
 		Misdirected: func(err error) bool { return readOnly(err) || unsent(err) },
-		Around: func(ctx context.Context, s *storage.Session, f func() error) error {
+		Around: func(ctx context.Context, s *sqlbase.Session, f func() error) error {
 			switch {
 			case w.found.Load() != nil && w.open.Load():
 				return w.withLockTimeout(ctx, s, f)
@@ -49,7 +49,7 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch
 	return w.pool, w
 }
 
-func inTransaction(ctx context.Context, s *storage.Session, begin string, f func() error) error {
+func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func() error) error {
 	if s.InTransaction {
 		return f()
 	}
@@ -64,7 +64,7 @@ func inTransaction(ctx context.Context, s *storage.Session, begin string, f func
 			discard(s.Conn)
 		}
 		if unusable(err) {
-			return storage.Unavailable(err) // no COMMIT was sent
+			return sqlbase.Unavailable(err) // no COMMIT was sent
 		}
 		return err
 	}
@@ -85,7 +85,7 @@ func checkWritable(ctx context.Context, conn *sql.Conn) error {
 }
 
 // examineDriver decides whether the pool's statements need transactions.
-func examineDriver(ctx context.Context, p *storage.DB, pinned *atomic.Bool) error {
+func examineDriver(ctx context.Context, p *sqlbase.DB, pinned *atomic.Bool) error {
 	// Test without a transaction, which would hide that the driver splits a statement into two round
 	// trips.
 	pinned.Store(false)
@@ -98,7 +98,7 @@ func examineDriver(ctx context.Context, p *storage.DB, pinned *atomic.Bool) erro
 // executes it in another, as lib/pq does by default. A transaction pooler can change the server
 // connection between the two, and the arguments then reach the statement of another client. An
 // explicit transaction keeps both on one connection.
-func splitsStatements(ctx context.Context, p *storage.DB) (bool, error) {
+func splitsStatements(ctx context.Context, p *sqlbase.DB) (bool, error) {
 	// The probe can go astray itself. With this many arguments, it fits no other statement.
 	args := make([]any, 37)
 	var params []string
@@ -112,7 +112,7 @@ func splitsStatements(ctx context.Context, p *storage.DB) (bool, error) {
 	// A concurrent schema change makes the server parse again, which hides a split from one probe.
 	for range 3 {
 		token := rand.Text()
-		reply, err := storage.QueryOne(ctx, p, storage.ScanValue[string], fmt.Sprintf(probe, strings.Join(params, ", "), token), args...)
+		reply, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[string], fmt.Sprintf(probe, strings.Join(params, ", "), token), args...)
 		if err != nil && (ctx.Err() != nil || errors.Is(err, entity.ErrStore)) {
 			return false, err
 		}

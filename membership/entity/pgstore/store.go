@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // A Config customizes a [Store] or a [TxStore]. The zero value selects the defaults.
@@ -51,11 +51,11 @@ type Config struct {
 // A Store is an [entity.Store] and [entity.Scanner] in one PostgreSQL table. Any
 // number of kinds and processes can share the table. A Store is safe for concurrent use.
 type Store struct {
-	pool   *storage.DB
+	pool   *sqlbase.DB
 	locks  *lockWatch
-	writes *storage.Batcher
+	writes *sqlbase.Batcher
 	sql    *statements
-	loads  *storage.Reader
+	loads  *sqlbase.Reader
 
 	large   *atomic.Bool // shared by the finders
 	indexed *atomic.Bool // the table had the index on kinds when a scan last began
@@ -92,7 +92,7 @@ func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc
 }
 
 // connect validates c, the driver and the server.
-func connect(ctx context.Context, db *sql.DB, c Config, maxLen int) (*storage.DB, *lockWatch, error) {
+func connect(ctx context.Context, db *sql.DB, c Config, maxLen int) (*sqlbase.DB, *lockWatch, error) {
 	if err := c.validate(maxLen); err != nil {
 		return nil, nil, err
 	}
@@ -114,7 +114,7 @@ func connect(ctx context.Context, db *sql.DB, c Config, maxLen int) (*storage.DB
 	return p, locks, nil
 }
 
-func newStore(p *storage.DB, locks *lockWatch, t table, write writeFunc) *Store {
+func newStore(p *sqlbase.DB, locks *lockWatch, t table, write writeFunc) *Store {
 	sender := &sender{pool: p, locks: locks, table: t, sql: newStatements(t), write: write}
 	s := &Store{pool: p, locks: locks, writes: p.NewBatcher(sender.send), sql: sender.sql, large: new(atomic.Bool), indexed: new(atomic.Bool)}
 	s.loads = p.NewReader(&finder{s.sql.load, s.large})
@@ -124,7 +124,7 @@ func newStore(p *storage.DB, locks *lockWatch, t table, write writeFunc) *Store 
 // startError returns the error of a constructor.
 func startError(err error) error {
 	if unusable(err) || busy(err) {
-		err = storage.Unavailable(err)
+		err = sqlbase.Unavailable(err)
 	}
 	return fmt.Errorf("pgstore: %w", err)
 }

@@ -9,11 +9,11 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
-	defaultTable = storage.DefaultTable
+	defaultTable = sqlbase.DefaultTable
 
 	// The server truncates names at maxName bytes. NewTx adds suffixes of up to 10.
 	maxName   = 63
@@ -46,11 +46,11 @@ func (c Config) validate(maxLen int) error {
 	case len(parts[2]) > maxLen:
 		return fmt.Errorf("invalid Config.Table %q: the name exceeds the limit of %d characters", name, maxLen)
 	}
-	return storage.CheckConnections(c.MaxConns, c.ConnectTimeout)
+	return sqlbase.CheckConnections(c.MaxConns, c.ConnectTimeout)
 }
 
 // openTable finds or creates the table that has a valid name.
-func openTable(ctx context.Context, p *storage.DB, locks *lockWatch, name string) (table, error) {
+func openTable(ctx context.Context, p *sqlbase.DB, locks *lockWatch, name string) (table, error) {
 	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
 	t, err := findTable(ctx, p, name)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -73,9 +73,9 @@ func openTable(ctx context.Context, p *storage.DB, locks *lockWatch, name string
 }
 
 // findTable resolves a valid name, or returns sql.ErrNoRows.
-func findTable(ctx context.Context, p *storage.DB, name string) (table, error) {
+func findTable(ctx context.Context, p *sqlbase.DB, name string) (table, error) {
 	const query = `SELECT nspname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)`
-	schema, err := storage.QueryOne(ctx, p, storage.ScanValue[string], query, quoteParts(name))
+	schema, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[string], query, quoteParts(name))
 	return table{schema: schema, name: tableName.FindStringSubmatch(name)[2]}, err
 }
 
@@ -83,8 +83,8 @@ func findTable(ctx context.Context, p *storage.DB, name string) (table, error) {
 func quoteParts(name string) string { return `"` + strings.ReplaceAll(name, ".", `"."`) + `"` }
 
 // createTable creates the table of New with its index, unless another process has just done so.
-func createTable(ctx context.Context, p *storage.DB, quoted string) error {
-	tables := storage.Migration(migrationFiles, storage.TablesFile, defaultTable)
+func createTable(ctx context.Context, p *sqlbase.DB, quoted string) error {
+	tables := sqlbase.Migration(migrationFiles, sqlbase.TablesFile, defaultTable)
 	create, _, _ := strings.Cut(tables[strings.Index(tables, "CREATE TABLE"):], ";")
 	return alter(ctx, p.SQL, func(tx *sql.Tx) error {
 		// Unlike to_regclass, this statement does not rely on a cache that predates the lock.
@@ -101,13 +101,13 @@ func createTable(ctx context.Context, p *storage.DB, quoted string) error {
 }
 
 // checkBytes fails if the driver cannot read the server's format of byte strings.
-func checkBytes(ctx context.Context, p *storage.DB) error {
+func checkBytes(ctx context.Context, p *sqlbase.DB) error {
 	const sent = "\x00\\\xff"
-	got, err := storage.QueryOne(ctx, p, storage.ScanValue[[]byte], `SELECT $1::bytea`, []byte(sent))
+	got, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[[]byte], `SELECT $1::bytea`, []byte(sent))
 	if err == nil && string(got) == sent {
 		return nil
 	}
-	format, showErr := storage.QueryOne(ctx, p, storage.ScanValue[string], `SELECT current_setting('bytea_output')`)
+	format, showErr := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[string], `SELECT current_setting('bytea_output')`)
 	if showErr == nil && format != "hex" && ctx.Err() == nil && (err == nil || !unusable(err)) {
 		return fmt.Errorf("bytea_output is %s, which the driver cannot read; use ALTER ROLE to set it to hex", format)
 	}
@@ -115,10 +115,10 @@ func checkBytes(ctx context.Context, p *storage.DB) error {
 }
 
 // checkServer fails if the server's settings could lose an acknowledged update.
-func checkServer(ctx context.Context, p *storage.DB, c Config) error {
+func checkServer(ctx context.Context, p *sqlbase.DB, c Config) error {
 	const query = `SELECT pg_is_in_recovery(), current_setting('fsync'), current_setting('synchronous_commit'),
 		current_setting('synchronous_standby_names')`
-	_, err := storage.QueryOne(ctx, p, func(rows *sql.Rows, _ *struct{}) error {
+	_, err := sqlbase.QueryOne(ctx, p, func(rows *sql.Rows, _ *struct{}) error {
 		var standby bool
 		var fsync, commit, standbys string
 		switch err := rows.Scan(&standby, &fsync, &commit, &standbys); {
@@ -140,11 +140,11 @@ func checkServer(ctx context.Context, p *storage.DB, c Config) error {
 }
 
 // checkLogged fails if a crash would empty the table or one of its partitions.
-func checkLogged(ctx context.Context, p *storage.DB, quoted string) error {
+func checkLogged(ctx context.Context, p *sqlbase.DB, quoted string) error {
 	const query = `WITH RECURSIVE tree (id) AS (
 			SELECT to_regclass($1)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id
 		) SELECT relname FROM pg_class c JOIN tree ON c.oid = id WHERE relpersistence <> 'p'`
-	name, err := storage.QueryOne(ctx, p, storage.ScanValue[string], query, quoted)
+	name, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[string], query, quoted)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return nil
@@ -155,14 +155,14 @@ func checkLogged(ctx context.Context, p *storage.DB, quoted string) error {
 }
 
 // extend runs the first migration, unless everything that it creates exists. A new queue gets the others too.
-func (t table) extend(ctx context.Context, p *storage.DB) error {
+func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
 	const query = `SELECT
 		(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname IN ('meta', 'deleted')) +
 		(SELECT count(*) FROM (SELECT relnamespace, relname FROM pg_class UNION SELECT pronamespace, proname FROM pg_proc) AS o (ns, name)
 			JOIN pg_namespace n ON n.oid = ns
 			WHERE nspname::text = $2 AND name::text IN ($3 || '_queue', $3 || '_queue_due', $3 || '_queue_age',
 				$3 || '_commit_v1', $3 || '_claim_v1', $3 || '_count_v1')) = 8`
-	complete, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.quoted(""), t.schema, t.name)
+	complete, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[bool], query, t.quoted(""), t.schema, t.name)
 	if err != nil || complete {
 		return err
 	}
@@ -179,7 +179,7 @@ func (t table) extend(ctx context.Context, p *storage.DB) error {
 		}
 		script := t.wholeSchema()
 		if hasQueue {
-			script = t.migration(storage.TablesFile)
+			script = t.migration(sqlbase.TablesFile)
 		}
 		// While ALTER TABLE waits for its lock, it blocks every other user of the table.
 		_, err = tx.ExecContext(ctx, `SET LOCAL lock_timeout = '2s'; SET LOCAL search_path = `+quote(t.schema)+`;`+script)
@@ -198,10 +198,10 @@ const revision = `coalesce(substring(prosrc FROM '-- Revision ([0-9]+)')::int, 1
 
 // revise replaces an earlier revision of a function with the first one in a script. That needs no lock
 // on the tables. The earlier revisions are only less efficient, so a role that does not own one keeps using it.
-func (t table) revise(ctx context.Context, p *storage.DB, function string, latest int, script string) error {
+func (t table) revise(ctx context.Context, p *sqlbase.DB, function string, latest int, script string) error {
 	const query = `SELECT ` + revision + ` < $3 AND pg_has_role(proowner, 'USAGE') AND has_schema_privilege(n.oid, 'CREATE')
 		FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname::text = $1 AND proname::text = $2`
-	outdated, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.schema, t.name+function, latest)
+	outdated, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[bool], query, t.schema, t.name+function, latest)
 	if err != nil || !outdated {
 		return err
 	}
@@ -239,10 +239,10 @@ func (t table) requireBound(function string) string {
 }
 
 // rebind makes the functions of t use the tables of t. That needs no lock on the tables.
-func (t table) rebind(ctx context.Context, p *storage.DB, functions ...string) error {
+func (t table) rebind(ctx context.Context, p *sqlbase.DB, functions ...string) error {
 	var repairs []string
 	for _, function := range functions {
-		bound, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], `SELECT `+t.bound(function))
+		bound, err := sqlbase.QueryOne(ctx, p, sqlbase.ScanValue[bool], `SELECT `+t.bound(function))
 		if err != nil {
 			return err
 		}

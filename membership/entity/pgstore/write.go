@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const idLen = 32
@@ -72,7 +72,7 @@ func commitStatement(t table, intended string, parts commitParts) string {
 }
 
 // swap is the writeFunc of a Store.
-func (s *statements) swap(conn *sql.Conn, batch []*storage.Write, _ bool) error {
+func (s *statements) swap(conn *sql.Conn, batch []*sqlbase.Write, _ bool) error {
 	return markMissingRow(query(conn, batch, s.swapMany, s.swapArgs(batch)))
 }
 
@@ -84,7 +84,7 @@ func markMissingRow(err error) error {
 	return err
 }
 
-func (s *statements) swapArgs(batch []*storage.Write) []any {
+func (s *statements) swapArgs(batch []*sqlbase.Write) []any {
 	r, keys := newRows(batch), array(nil)
 	for _, w := range batch {
 		var kind, key string
@@ -98,7 +98,7 @@ func (s *statements) swapArgs(batch []*storage.Write) []any {
 }
 
 // commit is the writeFunc of a TxStore. schema.sql describes the arguments.
-func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool) error {
+func (s *statements) commit(conn *sql.Conn, batch []*sqlbase.Write, stalled bool) error {
 	// A plain statement locks its tables before it can set a lock timeout. During a REINDEX of the queue,
 	// such statements would occupy every connection, and block the writes that do not use the queue.
 	if len(batch) == 1 && !stalled {
@@ -161,13 +161,13 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool
 }
 
 // outgrowsFunction reports whether w has rows that no function writes: request IDs, or a delayed message.
-func outgrowsFunction(w *storage.Write) bool {
+func outgrowsFunction(w *sqlbase.Write) bool {
 	return len(w.Requests) > 0 || slices.ContainsFunc(w.Send, func(m entity.Message) bool { return !m.Due.IsZero() })
 }
 
 // query runs a statement that returns the concatenated IDs of the rows that it wrote, and the
 // version at which Commit starts a row.
-func query(conn *sql.Conn, batch []*storage.Write, statement string, args []any) error {
+func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any) error {
 	result, err := conn.QueryContext(context.Background(), statement, args...)
 	if err != nil {
 		return err
@@ -188,7 +188,7 @@ func query(conn *sql.Conn, batch []*storage.Write, statement string, args []any)
 		return errors.New("the statement returned no result")
 	}
 	for id := range slices.Chunk(written, idLen) {
-		if i, ok := slices.BinarySearchFunc(batch, id, func(w *storage.Write, id []byte) int { return bytes.Compare(w.ID[:], id) }); ok {
+		if i, ok := slices.BinarySearchFunc(batch, id, func(w *sqlbase.Write, id []byte) int { return bytes.Compare(w.ID[:], id) }); ok {
 			w := batch[i]
 			w.Version = w.Old + 1
 			if w.Old == 0 && !w.Swap {
@@ -206,7 +206,7 @@ type rows struct {
 	olds, starts, states, extra array
 }
 
-func newRows(batch []*storage.Write) *rows {
+func newRows(batch []*sqlbase.Write) *rows {
 	size := 0
 	for _, w := range batch {
 		size += idLen + len(w.State) + len(w.Meta)
@@ -214,7 +214,7 @@ func newRows(batch []*storage.Write) *rows {
 	return &rows{data: make([]byte, 0, size)}
 }
 
-func (r *rows) add(w *storage.Write, extra int) {
+func (r *rows) add(w *sqlbase.Write, extra int) {
 	r.olds = strconv.AppendUint(append(r.olds, ','), w.Old, 10)
 	r.starts, r.states, r.extra = r.starts.add(len(r.data)+1), r.states.add(len(w.State)), r.extra.add(extra)
 	r.data = append(append(r.data, w.ID[:]...), w.State...)

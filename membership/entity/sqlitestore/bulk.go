@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // bulkStatements holds the SQL of the methods of [entity.BulkStore].
@@ -87,7 +87,7 @@ func readPage[T any](ctx context.Context, s *Store, query, cursor string,
 			}
 			page = append(page, row)
 			total += size
-			if len(page) == storage.BulkRows || total >= storage.PageBytes {
+			if len(page) == sqlbase.BulkRows || total >= sqlbase.PageBytes {
 				next = strconv.FormatInt(rowid, 10)
 			}
 		}
@@ -101,7 +101,7 @@ func readPage[T any](ctx context.Context, s *Store, query, cursor string,
 
 // WriteRows implements [entity.BulkStore]. It writes all rows in one transaction.
 func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
-	documents, err := storage.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
+	documents, err := sqlbase.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
 	if err != nil {
 		return wrap("write rows", err)
 	}
@@ -113,14 +113,14 @@ func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
 			}
 			_, err := tx.exec(s.sql.writeRecord, []byte(r.Kind), []byte(r.Key), r.Version, r.State, r.Meta, deleted)
 			if err == nil && documents {
-				err = s.writeDocument(tx, r.Kind, r.Key, storage.CleanDocument(r.Document))
+				err = s.writeDocument(tx, r.Kind, r.Key, sqlbase.CleanDocument(r.Document))
 			}
 			if err != nil {
 				return err
 			}
 		}
 		for _, m := range rows.Queue {
-			_, err := tx.exec(s.sql.writeMessage, []byte(m.Kind), []byte(m.Key), storage.QueueID(&m), []byte(m.Method), m.Body,
+			_, err := tx.exec(s.sql.writeMessage, []byte(m.Kind), []byte(m.Key), sqlbase.QueueID(&m), []byte(m.Method), m.Body,
 				m.Created.UnixMicro(), m.Due.UnixMicro(), m.Attempts)
 			if err != nil {
 				return err

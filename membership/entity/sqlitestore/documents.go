@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // documentStatements holds the SQL of the methods of [entity.DocumentStore].
@@ -38,7 +38,7 @@ func newDocumentStatements(fill func(string) string, table string) documentState
 func (s *Store) EnableDocuments(ctx context.Context) error {
 	err := s.update(ctx, func(tx *transaction) error { return tx.execAll(s.sql.documentSchema) })
 	if err != nil && locked(err) {
-		err = storage.Unavailable(err)
+		err = sqlbase.Unavailable(err)
 	}
 	return wrap("prepare the table of documents", err)
 }
@@ -66,10 +66,10 @@ func (s *Store) writeDocument(tx *transaction, kind, key string, doc []byte) (er
 	if len(doc) == 0 {
 		_, err = tx.exec(s.sql.deleteDocument, []byte(kind), []byte(key))
 	} else {
-		_, err = tx.exec(s.sql.setDocument, []byte(kind), []byte(key), storage.Text(kind), storage.Text(key), string(doc))
+		_, err = tx.exec(s.sql.setDocument, []byte(kind), []byte(key), sqlbase.Text(kind), sqlbase.Text(key), string(doc))
 	}
 	if err != nil && !databaseFault(err) {
-		return storage.Rejected(err)
+		return sqlbase.Rejected(err)
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // editorStatements holds the SQL of the methods of [entity.QueueEditor].
@@ -72,7 +72,7 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}
 	for {
-		found, err := query(ctx, s, e.find, []any{[]byte(kind), arg, last.created, last.rowid, storage.BulkRows}, false, scan)
+		found, err := query(ctx, s, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
 		if err != nil || len(found) == 0 {
 			return changed, err
 		}
@@ -89,7 +89,7 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 			return changed, err
 		}
 		changed += int(n)
-		if len(found) < storage.BulkRows {
+		if len(found) < sqlbase.BulkRows {
 			return changed, nil
 		}
 		last = found[len(found)-1]

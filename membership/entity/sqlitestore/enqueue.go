@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // enqueueStatement takes a further column with its value, each after a comma, or two empty strings.
@@ -14,7 +14,7 @@ func enqueueStatement(fill func(string) string, column, value string) string {
 	return fill(`INSERT INTO {queue} (kind, key, id, method, body, created, due` + column + `)
 		SELECT {kind}, {key}, ?3, ?4, ifnull(?5, x''), ?6, ?6` + value + `
 		WHERE NOT EXISTS (SELECT 1 FROM {table}
-			WHERE kind = ` + blob(storage.IDKind) + ` AND key = ` + blob(storage.IDKey) + ` AND ` + storage.ClosedCondition(blob) + `)`)
+			WHERE kind = ` + blob(sqlbase.IDKind) + ` AND key = ` + blob(sqlbase.IDKey) + ` AND ` + sqlbase.ClosedCondition(blob) + `)`)
 }
 
 // InTx implements [entity.TxEnqueuer].
@@ -37,31 +37,31 @@ func (s *Store) EnqueueMany(ctx context.Context, messages []entity.Message) erro
 	return s.enqueuer().EnqueueMany(ctx, messages)
 }
 
-func (s *Store) enqueuer() storage.Enqueuer {
-	return storage.Enqueuer{Package: "sqlitestore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
+func (s *Store) enqueuer() sqlbase.Enqueuer {
+	return sqlbase.Enqueuer{Package: "sqlitestore", Schema: s.schema, Hosts: s.native, Watch: s.hosts, Write: s.writeMessages}
 }
 
-func (s *Store) in(tx entity.Execer) storage.Enqueuer {
-	return s.enqueuer().Through(tx, func(_ context.Context, messages []entity.Message) ([]storage.Insert, error) {
+func (s *Store) in(tx entity.Execer) sqlbase.Enqueuer {
+	return s.enqueuer().Through(tx, func(_ context.Context, messages []entity.Message) ([]sqlbase.Insert, error) {
 		return s.inserts(messages), nil
 	})
 }
 
 func (s *Store) writeMessages(ctx context.Context, messages []entity.Message) error {
-	return s.update(ctx, func(tx *transaction) error { return storage.RunInserts(s.inserts(messages), tx.change) })
+	return s.update(ctx, func(tx *transaction) error { return sqlbase.RunInserts(s.inserts(messages), tx.change) })
 }
 
 // inserts returns a statement for each message, since there are no round trips to save.
-func (s *Store) inserts(messages []entity.Message) (inserts []storage.Insert) {
+func (s *Store) inserts(messages []entity.Message) (inserts []sqlbase.Insert) {
 	withPos := s.schema.Current().Status
 	for _, m := range messages {
 		text := s.sql.enqueue
-		args := []any{[]byte(m.Kind), []byte(m.Key), m.ID, []byte(m.Method), m.Body, max(now(), storage.NotBefore(&m))}
+		args := []any{[]byte(m.Kind), []byte(m.Key), m.ID, []byte(m.Method), m.Body, max(now(), sqlbase.NotBefore(&m))}
 		if withPos {
 			text = s.sql.enqueueWithPos
-			args = append(args, storage.EnqueuedPos(&m))
+			args = append(args, sqlbase.EnqueuedPos(&m))
 		}
-		inserts = append(inserts, storage.Insert{Text: text, Args: args})
+		inserts = append(inserts, sqlbase.Insert{Text: text, Args: args})
 	}
 	return inserts
 }

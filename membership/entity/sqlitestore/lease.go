@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // leaseStatements holds the SQL of the methods of [entity.LeaseStore].
@@ -56,7 +56,7 @@ func (s *Store) Upcoming(ctx context.Context, q entity.QueueQuery) (list []entit
 		e.Kind, e.Key, e.Due = string(kind), string(key), time.UnixMicro(due)
 		return err
 	})
-	storage.SortByDue(list)
+	sqlbase.SortByDue(list)
 	return list, time.UnixMicro(now), wrap("list upcoming rows", err)
 }
 
@@ -92,8 +92,8 @@ func reschedule(stmt *sql.Stmt, c entity.QueueChange, now int64) (entity.Message
 	if !c.OldDue.IsZero() {
 		oldDue = c.OldDue.UnixMicro()
 	}
-	due := storage.ChangedDue(c, now)
-	m := entity.Message{ID: storage.ChangedID(c), Due: time.UnixMicro(due), Attempts: c.Attempts}
+	due := sqlbase.ChangedDue(c, now)
+	m := entity.Message{ID: sqlbase.ChangedID(c), Due: time.UnixMicro(due), Attempts: c.Attempts}
 	var kind, key, method []byte
 	var created int64
 	err := awaitReaders(func() error {
@@ -124,7 +124,7 @@ func query[T any](ctx context.Context, s *Store, statement string, args []any, l
 		if err != nil {
 			return err
 		}
-		list, err = storage.Collect(rows, scan)
+		list, err = sqlbase.Collect(rows, scan)
 		return err
 	})
 	return list, err

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 //go:embed migrations
@@ -21,7 +21,7 @@ func Migrations(table string) (fs.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return storage.Migrations(migrationFiles, name), nil
+	return sqlbase.Migrations(migrationFiles, name), nil
 }
 
 // schemaStatements holds the SQL that examines the tables.
@@ -55,11 +55,11 @@ func (s *Store) migrate(ctx context.Context, table string) error {
 		if err != nil {
 			return err
 		}
-		for _, file := range []string{storage.TablesFile, storage.StatusFile, storage.IndexFile, storage.RequestsFile} {
+		for _, file := range []string{sqlbase.TablesFile, sqlbase.StatusFile, sqlbase.IndexFile, sqlbase.RequestsFile} {
 			// Some drivers prepare only the first statement of a script.
-			statements := strings.Split(storage.Migration(migrationFiles, file, table), ";")
+			statements := strings.Split(sqlbase.Migration(migrationFiles, file, table), ";")
 			statements = statements[:len(statements)-1]
-			if file == storage.StatusFile { // unlike a script, New knows the columns, and need not rebuild the queue
+			if file == sqlbase.StatusFile { // unlike a script, New knows the columns, and need not rebuild the queue
 				statements = slices.DeleteFunc(statements, func(s string) bool { return hasStatus || !strings.Contains(s, "ADD COLUMN") })
 			}
 			if err := tx.execAll(statements); err != nil {
@@ -70,7 +70,7 @@ func (s *Store) migrate(ctx context.Context, table string) error {
 	})
 }
 
-func (s *Store) detect(ctx context.Context) (has storage.Schema, err error) {
+func (s *Store) detect(ctx context.Context) (has sqlbase.Schema, err error) {
 	err = s.row(ctx, s.sql.detect, nil, &has.Status, &has.Index, &has.Requests)
 	return has, err
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // purgeRows is the number of rows in a page of a purge. Their removal blocks every commit.
@@ -50,7 +50,7 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	}
 	err = s.update(ctx, func(tx *transaction) error {
 		for _, r := range rows {
-			removed, err := tx.exec(s.sql.purge, []byte(kind), []byte(r.key), cutoff, storage.AlarmID(kind, r.key))
+			removed, err := tx.exec(s.sql.purge, []byte(kind), []byte(r.key), cutoff, sqlbase.AlarmID(kind, r.key))
 			if removed && documents {
 				err = s.writeDocument(tx, kind, r.key, nil)
 			}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -19,11 +19,11 @@ func (s *Store) bind(ctx context.Context) (err error) {
 	s.native = new(native)
 	store.SetReadOnly(s.native, readOnly)
 	store.Bind(s.native, s, queueTable{s})
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
 	return err
 }
 
-// A queueTable implements [store.Table] and [store.Finder]. Only Change takes the write lock.
+// A queueTable implements [store.QueueTable] and [store.Finder]. Only Change takes the write lock.
 type queueTable struct{ *Store }
 
 // tableStatements holds the SQL of a [queueTable].
@@ -89,7 +89,7 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 	}
 	now := now()
 	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0)}
-	rows, err := query(ctx, t.Store, statement, args, false, storage.ScanRow)
+	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list scheduled rows", err)
 }
 
@@ -100,16 +100,16 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	}
 	arcs, _ := json.Marshal(q.Arcs) // integers cannot fail
 	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), q.ArcLimit()}
-	rows, err := query(ctx, t.Store, statement, args, false, storage.ScanRow)
-	slices.SortStableFunc(rows, storage.ReadyOrder)
+	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
+	slices.SortStableFunc(rows, sqlbase.ReadyOrder)
 	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
 }
 
 func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
 	now := now()
-	ends, _ := json.Marshal(storage.LeaseEnds(q.Within, now)) // integers cannot fail
+	ends, _ := json.Marshal(sqlbase.LeaseEnds(q.Within, now)) // integers cannot fail
 	args := []any{[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(), q.Unleased, now - store.SendDelay.Microseconds()}
-	rows, err := query(ctx, t.Store, t.sql.held, args, false, storage.ScanRow)
+	rows, err := query(ctx, t.Store, t.sql.held, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list held rows", err)
 }
 
@@ -142,33 +142,33 @@ func changeRow(stmt *sql.Stmt, c *store.Change, now int64) (changed []store.Row,
 		oldDue = c.OldDue.UnixMicro()
 	}
 	err = awaitReaders(func() error {
-		rows, err := stmt.Query(storage.Target(c), oldDue, c.OldAttempts, c.IfScheduled,
-			storage.NewDue(c, now), c.Attempts, c.Pos, storage.NullIfEmpty(c.Status), c.Crashes,
-			c.SetError, storage.NullIfEmpty(c.Error), c.WithBody)
+		rows, err := stmt.Query(sqlbase.Target(c), oldDue, c.OldAttempts, c.IfScheduled,
+			sqlbase.NewDue(c, now), c.Attempts, c.Pos, sqlbase.NullIfEmpty(c.Status), c.Crashes,
+			c.SetError, sqlbase.NullIfEmpty(c.Error), c.WithBody)
 		if err != nil {
 			return err
 		}
-		changed, err = storage.Collect(rows, storage.ScanRow)
+		changed, err = sqlbase.Collect(rows, sqlbase.ScanRow)
 		return err
 	})
 	return changed, err
 }
 
 func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	rows, err := query(ctx, t.Store, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, storage.ScanRow)
+	rows, err := query(ctx, t.Store, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, sqlbase.ScanRow)
 	return rows, wrap("pending", err)
 }
 
 func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
 	now := time.UnixMicro(now())
-	rows, err := query(ctx, t.Store, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), storage.MaxCount}, false, storage.ScanRow)
+	rows, err := query(ctx, t.Store, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, false, sqlbase.ScanRow)
 	for _, r := range rows {
-		storage.Tally(&b, r, 1, now)
+		sqlbase.Tally(&b, r, 1, now)
 	}
-	if len(rows) >= storage.MaxCount {
-		rows, err = query(ctx, t.Store, t.sql.earliest, []any{[]byte(kind)}, false, storage.ScanRow)
+	if len(rows) >= sqlbase.MaxCount {
+		rows, err = query(ctx, t.Store, t.sql.earliest, []any{[]byte(kind)}, false, sqlbase.ScanRow)
 		for _, r := range rows {
-			storage.Tally(&b, r, 0, now)
+			sqlbase.Tally(&b, r, 0, now)
 		}
 	}
 	return b, wrap("backlog", err)
@@ -179,6 +179,6 @@ func (t queueTable) Find(ctx context.Context, ids []string) ([]store.Row, error)
 		return nil, wrap("find rows", err)
 	}
 	list, _ := json.Marshal(ids) // strings cannot fail
-	rows, err := query(ctx, t.Store, t.sql.find, []any{string(list)}, true, storage.ScanRow)
+	rows, err := query(ctx, t.Store, t.sql.find, []any{string(list)}, true, sqlbase.ScanRow)
 	return rows, wrap("find rows", err)
 }

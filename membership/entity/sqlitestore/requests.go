@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -30,20 +30,20 @@ func newRequestStatements(fill func(string) string) requestStatements {
 func (t requestTable) Exists() bool { return t.schema.Current().Requests }
 
 func (t requestTable) Read(ctx context.Context, q store.RequestQuery) ([]store.Request, error) {
-	args := []any{storage.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult}
-	scan := func(rows *sql.Rows, r *store.Request) error { return storage.ScanRequest(rows, r) }
+	args := []any{sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult}
+	scan := func(rows *sql.Rows, r *store.Request) error { return sqlbase.ScanRequest(rows, r) }
 	rows, err := query(ctx, t.Store, t.sql.readRequests, args, false, scan)
 	return rows, wrap("read request IDs", err)
 }
 
 func (t requestTable) Write(ctx context.Context, kind, key string, rows []store.Request) error {
-	err := t.update(ctx, func(tx *transaction) error { return t.writeRequests(tx, storage.RowID(kind, key), rows) })
+	err := t.update(ctx, func(tx *transaction) error { return t.writeRequests(tx, sqlbase.RowID(kind, key), rows) })
 	return wrap("write request IDs", err)
 }
 
 func (t requestTable) Erase(ctx context.Context, kind, key string, e store.Erasure) error {
 	err := t.update(ctx, func(tx *transaction) error {
-		_, err := tx.exec(t.sql.eraseRequests, storage.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
+		_, err := tx.exec(t.sql.eraseRequests, sqlbase.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
 		return err
 	})
 	return wrap("erase replies", err)
@@ -60,7 +60,7 @@ func (t requestTable) Expire(ctx context.Context, before store.AlarmTime) (int, 
 
 func (s *Store) writeRequests(tx *transaction, home []byte, rows []store.Request) error {
 	for _, row := range rows {
-		if _, err := tx.exec(s.sql.writeRequest, storage.RequestValues(home, row)...); err != nil {
+		if _, err := tx.exec(s.sql.writeRequest, sqlbase.RequestValues(home, row)...); err != nil {
 			return err
 		}
 	}

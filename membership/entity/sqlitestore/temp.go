@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // useMemoryTemp keeps a connection's intermediate results in memory. SQLite otherwise moves large ones
@@ -29,7 +29,7 @@ func useMemoryTemp(conn *sql.Conn) (restore func(), _ error) {
 	}
 	return func() {
 		if _, err := conn.ExecContext(ctx, fmt.Sprint(`PRAGMA temp_store = `, previous)); err != nil {
-			storage.Discard(conn)
+			sqlbase.Discard(conn)
 		}
 	}, nil
 }
@@ -39,7 +39,7 @@ func hasTempObjects(conn *sql.Conn) (found bool, _ error) {
 	ctx := context.Background()
 	// The last query would open the temporary database, and closing that makes SQLite parse every schema again.
 	scan := func(rows *sql.Rows, name *string) error { return rows.Scan(new(int), name, new(any)) }
-	names, err := storage.Query(ctx, conn, scan, `PRAGMA database_list`)
+	names, err := sqlbase.Query(ctx, conn, scan, `PRAGMA database_list`)
 	if err != nil || !slices.Contains(names, "temp") {
 		return false, err
 	}

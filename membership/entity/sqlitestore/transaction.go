@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // A transaction holds the database's write lock. It is not an sql.Tx, because database/sql has no
@@ -40,7 +40,7 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		return nil, err
 	}
 	tx := &transaction{turns: s.turns, prepared: make(map[string]*sql.Stmt), open: true}
-	err := storage.Repeat(ctx, locked, func() (err error) {
+	err := sqlbase.Repeat(ctx, locked, func() (err error) {
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		if locked(err) {
 			tx.conn.Close()
 		} else {
-			storage.Discard(tx.conn) // its state is unknown, and a new one may work
+			sqlbase.Discard(tx.conn) // its state is unknown, and a new one may work
 		}
 		return err
 	})
@@ -97,7 +97,7 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	if s.poolLimited() {
 		return attempt()
 	}
-	return storage.Repeat(wait, locked, attempt)
+	return sqlbase.Repeat(wait, locked, attempt)
 }
 
 func (t *transaction) prepare(statement string) (stmt *sql.Stmt, err error) {
@@ -144,7 +144,7 @@ func (t *transaction) change(statement string, args ...any) (int64, error) {
 // awaitReaders repeats a statement of a transaction while a reader that shares its cache holds the table. The
 // statement has then had no effect, and SQLite admits no new readers as long as the transaction stays open.
 func awaitReaders(statement func() error) error {
-	return storage.Repeat(context.Background(), tableLocked, statement)
+	return sqlbase.Repeat(context.Background(), tableLocked, statement)
 }
 
 // test runs a query that returns one boolean.
@@ -181,7 +181,7 @@ func (t *transaction) close() {
 	}
 	t.restore()
 	if t.unusable {
-		storage.Discard(t.conn)
+		sqlbase.Discard(t.conn)
 	}
 	t.conn.Close()
 	t.turns.leave()

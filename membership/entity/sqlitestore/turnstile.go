@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 const (
@@ -14,7 +14,7 @@ const (
 	// after the store has found the lock taken.
 	longTurn         = 200 * time.Millisecond
 	shortTurn        = 20 * time.Millisecond
-	yieldTime        = 2 * storage.MaxPause
+	yieldTime        = 2 * sqlbase.MaxPause
 	contentionPeriod = 10 * time.Second
 )
 

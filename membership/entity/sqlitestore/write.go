@@ -6,22 +6,22 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // open takes the write lock for the next batch.
-func (s *Store) open(ctx context.Context, _ bool) (storage.SendFunc, error) {
+func (s *Store) open(ctx context.Context, _ bool) (sqlbase.SendFunc, error) {
 	tx, err := s.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return func(batch []*storage.Write) {
+	return func(batch []*sqlbase.Write) {
 		defer tx.close()
 		s.send(tx, batch)
 	}, nil
 }
 
-func (s *Store) send(tx *transaction, batch []*storage.Write) {
+func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 	now := now()
 	for _, w := range batch {
 		err := s.apply(tx, w, now)
@@ -30,17 +30,17 @@ func (s *Store) send(tx *transaction, batch []*storage.Write) {
 		}
 		tx.fail(err)
 		if errors.Is(err, entity.ErrDocument) {
-			storage.Isolate(batch, err, func(other *storage.Write) bool { return other == w })
+			sqlbase.Isolate(batch, err, func(other *sqlbase.Write) bool { return other == w })
 		} else {
-			storage.Isolate(batch, storage.NoEffect(err), func(*storage.Write) bool { return true })
+			sqlbase.Isolate(batch, sqlbase.NoEffect(err), func(*sqlbase.Write) bool { return true })
 		}
 		return
 	}
-	setsDocument := func(w *storage.Write) bool { return w.SetDocument }
+	setsDocument := func(w *sqlbase.Write) bool { return w.SetDocument }
 	switch err := tx.commit(); {
 	case err == nil:
 	case deferredViolation(err) && slices.ContainsFunc(batch, setsDocument):
-		storage.Isolate(batch, storage.Rejected(err), setsDocument)
+		sqlbase.Isolate(batch, sqlbase.Rejected(err), setsDocument)
 	default:
 		// The outcome is unknown: the write-ahead log may hold the transaction although the commit failed.
 		for _, w := range batch {
@@ -50,7 +50,7 @@ func (s *Store) send(tx *transaction, batch []*storage.Write) {
 }
 
 // apply writes w and sets its version, unless it has a conflict.
-func (s *Store) apply(tx *transaction, w *storage.Write, now int64) (err error) {
+func (s *Store) apply(tx *transaction, w *sqlbase.Write, now int64) (err error) {
 	w.Version, err = s.writeRow(tx, w, now)
 	if err != nil || w.Version == 0 {
 		return err
@@ -65,7 +65,7 @@ func (s *Store) apply(tx *transaction, w *storage.Write, now int64) (err error) 
 }
 
 // writeRow returns the row's new version. After a conflict it returns 0, and has changed nothing.
-func (s *Store) writeRow(tx *transaction, w *storage.Write, now int64) (version uint64, err error) {
+func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version uint64, err error) {
 	kind, key := []byte(w.Kind), []byte(w.Key)
 	for _, id := range w.Consume {
 		if found, err := tx.test(s.sql.holds, kind, key, id); err != nil || !found {
@@ -97,14 +97,14 @@ func (s *Store) writeRow(tx *transaction, w *storage.Write, now int64) (version 
 	return version, err
 }
 
-func (s *Store) writeQueue(tx *transaction, w *storage.Write, now int64) (err error) {
+func (s *Store) writeQueue(tx *transaction, w *sqlbase.Write, now int64) (err error) {
 	for _, id := range w.Consume {
 		if _, err := tx.exec(s.sql.drop, id); err != nil {
 			return err
 		}
 	}
 	for _, m := range w.Send {
-		created, due := storage.SentTimes(&m, now)
+		created, due := sqlbase.SentTimes(&m, now)
 		if _, err := tx.exec(s.sql.send, []byte(m.Kind), []byte(m.Key), m.ID, []byte(m.Method), m.Body, created, due); err != nil {
 			return err
 		}
@@ -112,9 +112,9 @@ func (s *Store) writeQueue(tx *transaction, w *storage.Write, now int64) (err er
 	switch {
 	case !w.SetAlarm:
 	case w.Alarm.IsZero():
-		_, err = tx.exec(s.sql.drop, storage.AlarmID(w.Kind, w.Key))
+		_, err = tx.exec(s.sql.drop, sqlbase.AlarmID(w.Kind, w.Key))
 	default:
-		_, err = tx.exec(s.sql.setAlarm, []byte(w.Kind), []byte(w.Key), storage.AlarmID(w.Kind, w.Key), storage.AlarmTime(w.Alarm).UnixMicro())
+		_, err = tx.exec(s.sql.setAlarm, []byte(w.Kind), []byte(w.Key), sqlbase.AlarmID(w.Kind, w.Key), sqlbase.AlarmTime(w.Alarm).UnixMicro())
 	}
 	return err
 }

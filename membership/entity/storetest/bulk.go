@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -20,7 +20,7 @@ func (m *Memory) ReadRecords(ctx context.Context, cursor string) (page []entity.
 	defer m.mu.Unlock()
 	names := make(map[string]name, len(m.records))
 	for n := range m.records {
-		names[string(storage.RowID(n.kind, n.key))] = n
+		names[string(sqlbase.RowID(n.kind, n.key))] = n
 	}
 	page, next = pageOf(names, cursor, func(n name) (entity.StoredRecord, int) {
 		r := cloneRecord(m.records[n])
@@ -55,7 +55,7 @@ func pageOf[V, T any](byID map[string]V, cursor string, read func(V) (T, int)) (
 		row, size := read(byID[id])
 		page = append(page, row)
 		total += size
-		if len(page) == storage.BulkRows || total >= storage.PageBytes {
+		if len(page) == sqlbase.BulkRows || total >= sqlbase.PageBytes {
 			return page, id
 		}
 	}
@@ -75,7 +75,7 @@ func (m *Memory) WriteRows(ctx context.Context, rows entity.Rows) error {
 		m.setDocumentLocked(name{r.Kind, r.Key}, r.Document)
 	}
 	for _, row := range rows.Queue {
-		row.ID = storage.QueueID(&row)
+		row.ID = sqlbase.QueueID(&row)
 		m.putLocked(row)
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // Upcoming implements [entity.LeaseStore].
@@ -33,7 +33,7 @@ func (m *Memory) Upcoming(ctx context.Context, q entity.QueueQuery) (rows []enti
 			}
 		}
 	}
-	storage.SortByDue(rows)
+	sqlbase.SortByDue(rows)
 	return rows, now, nil
 }
 
@@ -46,11 +46,11 @@ func (m *Memory) Reschedule(ctx context.Context, changes []entity.QueueChange) (
 	defer m.mu.Unlock()
 	now := now()
 	for _, c := range changes {
-		row := m.queue[storage.ChangedID(c)]
-		if row == nil || !storage.Applies(c, (*entity.Message)(&row.Message)) {
+		row := m.queue[sqlbase.ChangedID(c)]
+		if row == nil || !sqlbase.Applies(c, (*entity.Message)(&row.Message)) {
 			continue
 		}
-		row.Due = time.UnixMicro(storage.ChangedDue(c, now.UnixMicro()))
+		row.Due = time.UnixMicro(sqlbase.ChangedDue(c, now.UnixMicro()))
 		row.Attempts = c.Attempts
 		result := entity.Message(row.Message)
 		result.Body = nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
 // Purge implements [entity.Purger].
@@ -15,15 +15,15 @@ func (m *Memory) Purge(ctx context.Context, kind, cursor string, age time.Durati
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	keys := keysFrom(m.deleted, kind, cursor)
-	if len(keys) > storage.BulkRows {
-		keys, next = keys[:storage.BulkRows], keys[storage.BulkRows]
+	if len(keys) > sqlbase.BulkRows {
+		keys, next = keys[:sqlbase.BulkRows], keys[sqlbase.BulkRows]
 	}
 	cutoff := now().Add(-age)
 	for _, key := range keys {
 		n := name{kind, key}
 		// A version that is ahead of the clock would not grow if the key were created again.
 		old := m.deleted[n].Before(cutoff) && int64(m.records[n].Version) < cutoff.UnixMicro()
-		if old && m.queue[storage.AlarmID(kind, key)] == nil {
+		if old && m.queue[sqlbase.AlarmID(kind, key)] == nil {
 			delete(m.records, n)
 			delete(m.deleted, n)
 			delete(m.documents, n)

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 type native = store.Native
 
-// A memoryTable implements [store.Table] and [store.Finder].
+// A memoryTable implements [store.QueueTable] and [store.Finder].
 type memoryTable struct{ *Memory }
 
 func (t memoryTable) Check(ctx context.Context) (lacks string, err error) { return "", ctx.Err() }
@@ -24,7 +24,7 @@ func (t memoryTable) Check(ctx context.Context) (lacks string, err error) { retu
 func (t memoryTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
 	now := now()
 	last := now.Add(q.Within)
-	rows, err := t.first(ctx, q.Limit, storage.ScheduledOrder(q), header, func(r *store.Row) bool {
+	rows, err := t.first(ctx, q.Limit, sqlbase.ScheduledOrder(q), header, func(r *store.Row) bool {
 		return r.Kind == q.Kind && r.Pos == store.NoPosition && !r.Due.Before(q.From) && !r.Due.After(last)
 	})
 	return rows, now, err
@@ -39,7 +39,7 @@ func (t memoryTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row
 	if q.PerArc > 0 {
 		limit = math.MaxInt
 	}
-	rows, err := t.first(ctx, limit, storage.ReadyOrder, header, func(r *store.Row) bool {
+	rows, err := t.first(ctx, limit, sqlbase.ReadyOrder, header, func(r *store.Row) bool {
 		return r.Kind == q.Kind && !r.Due.Before(q.From) && inArcs(r.Pos)
 	})
 	return q.Select(rows), now(), err
@@ -59,7 +59,7 @@ func (t memoryTable) Held(ctx context.Context, q store.HeldQuery) (rows []store.
 
 func (t memoryTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
 	now := now()
-	return t.first(ctx, limit, storage.CreatedOrder, whole, func(r *store.Row) bool {
+	return t.first(ctx, limit, sqlbase.CreatedOrder, whole, func(r *store.Row) bool {
 		return r.Kind == kind && !r.Created.After(now)
 	})
 }
@@ -98,11 +98,11 @@ func (t memoryTable) Change(ctx context.Context, changes []store.Change) (rows [
 	defer t.mu.Unlock()
 	now := now()
 	for _, c := range changes {
-		r := t.queue[storage.Target(&c)]
-		if r == nil || !storage.Matches(&c, r) {
+		r := t.queue[sqlbase.Target(&c)]
+		if r == nil || !sqlbase.Matches(&c, r) {
 			continue
 		}
-		storage.Apply(&c, r, now.UnixMicro())
+		sqlbase.Apply(&c, r, now.UnixMicro())
 		if c.SetError {
 			r.Error = c.Error
 		}
@@ -121,7 +121,7 @@ func (t memoryTable) Measure(ctx context.Context, kind string) (b store.Backlog,
 	now := now()
 	for _, r := range t.queue {
 		if r.Kind == kind && !r.Created.After(now) {
-			storage.Tally(&b, *r, 1, now)
+			sqlbase.Tally(&b, *r, 1, now)
 		}
 	}
 	return b, ctx.Err()

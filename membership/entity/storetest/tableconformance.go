@@ -19,7 +19,7 @@ import (
 // A tableScript is a script on the interface through which hosts use the stores of this module.
 type tableScript struct {
 	*script
-	table store.Table
+	table store.QueueTable
 }
 
 // onTable adapts a check that applies only to those stores, once they are migrated.

@@ -16,14 +16,14 @@ const fencePatience = time.Second
 
 // contention holds an activation's knowledge of the other hosts that write its key.
 type contention struct {
-	epoch    uint64 // of Records.Contention, before the state was last known to be current
+	epoch    uint64 // of Tasks.Contention, before the state was last known to be current
 	admitted bool   // an update has been admitted since the state was loaded
 	refused  bool   // the last update was not admitted
 }
 
 // prepareRun is like prepare for a.run.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
-	epoch, separated := a.pool.config.Records.Contention()
+	epoch, separated := a.pool.config.Tasks.Contention()
 	if a.run.Delivery && a.contention.epoch != epoch {
 		return a.prepareDelivery(ctx, epoch, separated)
 	}
@@ -73,10 +73,10 @@ func (a *Activation) fenceUpdates(ctx context.Context) error {
 // prepareUpdate is like prepare for a call that may write, among separated replicas. It turns the call back
 // while one of them runs a message or an alarm of the key.
 func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
-	records, c := a.pool.config.Records, &a.contention
+	tasks, c := a.pool.config.Tasks, &a.contention
 	if c.refused {
 		// The holder replaces the state, which is therefore worth loading only after its turn.
-		if err := records.AdmitUpdate(ctx, a.key, false); err != nil {
+		if err := tasks.AdmitUpdate(ctx, a.key, false); err != nil {
 			return false, err
 		}
 		need = commit.Latest
@@ -86,7 +86,7 @@ func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (
 		return loaded, err
 	}
 	// A key without a state has no version that the holder could have changed.
-	err = records.AdmitUpdate(ctx, a.key, !c.admitted || !a.HasState())
+	err = tasks.AdmitUpdate(ctx, a.key, !c.admitted || !a.HasState())
 	c.admitted = err == nil
 	c.refused = err != nil
 	return loaded, err

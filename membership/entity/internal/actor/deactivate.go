@@ -5,23 +5,23 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 )
 
 // preemptAfter is how long user code may delay an operator's change of its key. The request then
 // completes within the default timeout of 5 seconds, of which each node that forwards it reserves a part.
 const preemptAfter = 3 * time.Second
 
-// Deactivate stops the entity, and kills it if its handler is stuck. It implements table.Holder.
+// Deactivate stops the entity, and kills it if its handler is stuck. It implements keys.Holder.
 func (a *Activation) Deactivate() {
 	began := time.Now()
 	a.mu.Lock()
-	a.killTimer = time.AfterFunc(table.StuckAfter, func() { a.expireGrace(began) })
+	a.killTimer = time.AfterFunc(keys.StuckAfter, func() { a.expireGrace(began) })
 	a.mu.Unlock()
 	a.stop()
 }
 
-// Preempt implements table.Holder.
+// Preempt implements keys.Holder.
 func (a *Activation) Preempt() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,7 +58,7 @@ func (a *Activation) cancelKill() {
 
 // killCause returns the reason that the present work may not delay a move any longer, or nil if it may.
 // A handler under the kind's time limit was promised that time, and would only run again. It keeps the
-// time, and table.StuckAfter for its commit, unless an operator waits, the node must stop serving, or a
+// time, and keys.StuckAfter for its commit, unless an operator waits, the node must stop serving, or a
 // drain is about to run out of time, which would cost the key's state.
 func (a *Activation) killCause() error {
 	a.mu.Lock()
@@ -78,7 +78,7 @@ func (a *Activation) killCause() error {
 	case inGrace:
 		return nil
 	case !w.limited:
-		return interrupted(fmt.Sprintf("it has delayed the move of its key by %v; Kind.Timeout gives a handler more time", table.StuckAfter))
+		return interrupted(fmt.Sprintf("it has delayed the move of its key by %v; Kind.Timeout gives a handler more time", keys.StuckAfter))
 	}
 	if cause, ok := context.Cause(w.caller).(timeoutError); ok {
 		return fmt.Errorf("%v, and was killed because its key is moving", cause)
@@ -86,10 +86,10 @@ func (a *Activation) killCause() error {
 	return interrupted("its caller has left, and its key is moving")
 }
 
-// extendGraceLocked gives a handler that is within the kind's time limit table.StuckAfter from now.
+// extendGraceLocked gives a handler that is within the kind's time limit keys.StuckAfter from now.
 func (a *Activation) extendGraceLocked() {
 	if a.work.limited && a.work.caller.Err() == nil {
-		a.graceEnd = time.Now().Add(table.StuckAfter)
+		a.graceEnd = time.Now().Add(keys.StuckAfter)
 	}
 }
 
@@ -112,7 +112,7 @@ func (p *Pool) LimitMoves(ctx context.Context) (done func()) {
 	if !ok {
 		return func() {}
 	}
-	cutoff := new(deadline.Add(-table.StuckAfter)) // leaves time to send the states
+	cutoff := new(deadline.Add(-keys.StuckAfter)) // leaves time to send the states
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drainCutoffs[cutoff] = true

@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/gate"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -28,12 +28,12 @@ type Config struct {
 	Kind    string
 	Kernel  *transport.Kernel
 	Log     *slog.Logger
-	Table   *table.Table
+	Table   *keys.Table
 	Mode    commit.Mode
 	Program Program
 	Guard   *Guard
 	Gate    *gate.Gate
-	Records Records
+	Tasks   Tasks
 	Profile *hotkeys.Profile
 
 	// DeliveryTimeout limits the handler of a message or an alarm. It is Timeout, or its default.
@@ -269,9 +269,9 @@ func (p *Pool) atLimitLocked(key string) bool {
 }
 
 // acquireLocked creates the activation of a key that has none, if the table hands the key out. The
-// caller must start it. The other results are those of table.Table.Acquire.
+// caller must start it. The other results are those of keys.Table.Acquire.
 func (p *Pool) acquireLocked(key string, caller context.Context) (a *Activation, changed <-chan struct{}, err error) {
-	ready, changed, err := p.config.Table.Acquire(key, func(state, meta string) table.Holder {
+	ready, changed, err := p.config.Table.Acquire(key, func(state, meta string) keys.Holder {
 		a = p.newActivation(key, state, meta)
 		return a
 	})

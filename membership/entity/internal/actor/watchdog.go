@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 )
 
 // The defaults of Kind.HangTimeout.
@@ -106,8 +106,8 @@ func (p *Pool) orphanedForLocked(a *Activation, w work) time.Duration {
 func (p *Pool) hangLimitLocked(a *Activation, w work) time.Duration {
 	configured := p.config.HangTimeout
 	switch {
-	case a.evicted && (configured <= 0 || configured > table.StuckAfter):
-		return table.StuckAfter
+	case a.evicted && (configured <= 0 || configured > keys.StuckAfter):
+		return keys.StuckAfter
 	case configured != 0:
 		return configured
 	case a.pinned && w.caller == nil:
@@ -123,7 +123,7 @@ func (p *Pool) checkIntervalLocked(a *Activation) time.Duration {
 		shortest = min(shortest, p.config.HangTimeout)
 	}
 	if a.evicted {
-		shortest = min(shortest, table.StuckAfter)
+		shortest = min(shortest, keys.StuckAfter)
 	}
 	return max(shortest/8, time.Millisecond)
 }

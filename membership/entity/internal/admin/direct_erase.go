@@ -50,7 +50,7 @@ type erasure struct {
 }
 
 func (e *erasure) attempt(ctx context.Context) error {
-	mode := &commit.Store{
+	mode := &commit.InStore{
 		Life: ctx, Kind: e.kind, Client: e.States, Requests: e.Requests, KeepRequests: keepAllRequests, Alarms: noSchedule{},
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}

@@ -15,13 +15,13 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -36,7 +36,7 @@ type Host struct {
 	Self    string // the ID of the node
 	Log     *slog.Logger
 	Routes  *route.Registry
-	Table   *table.Table
+	Table   *keys.Table
 	States  States
 	List    Lister
 	Commits commit.Mode
@@ -88,7 +88,7 @@ func (InMemory) committed(_ context.Context, _, held string) (store.Record, erro
 // InStore reads the states of a host in store mode.
 type InStore struct {
 	Store *store.Client
-	Table *table.Table
+	Table *keys.Table
 	Pages Pages
 
 	Requests *store.Requests // nil for a kind without handlers

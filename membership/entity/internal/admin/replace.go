@@ -11,9 +11,9 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -223,7 +223,7 @@ func (h *Host) hold(ctx context.Context, key string, f func(commit.Committer) er
 		return fmt.Errorf("%w: nothing was changed", transport.ErrTimeout)
 	}
 	r := new(repair)
-	release, err := h.Table.Seize(ctx, key, func(state, meta string) table.Holder {
+	release, err := h.Table.Seize(ctx, key, func(state, meta string) keys.Holder {
 		r.Committer = h.Commits.Open(key, state, meta, r)
 		return r
 	})
@@ -240,10 +240,10 @@ type repair struct {
 	stopping atomic.Bool
 }
 
-// Deactivate implements table.Holder. It ends a wait for the key's previous host.
+// Deactivate implements keys.Holder. It ends a wait for the key's previous host.
 func (r *repair) Deactivate() { r.stopping.Store(true) }
 
-// Preempt implements table.Holder.
+// Preempt implements keys.Holder.
 func (r *repair) Preempt() {}
 
 // Stopping implements commit.Activation.

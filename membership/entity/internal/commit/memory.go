@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Memory is the [Mode] of a host without a store.
-type Memory struct {
+// InMemory is the [Mode] of a host without a store.
+type InMemory struct {
 	Alarms Alarms
 
 	// Send queues the messages of a run, all or none. The error is ErrFull if there are too many.
@@ -20,7 +20,7 @@ type Memory struct {
 }
 
 // Open implements [Mode].
-func (m *Memory) Open(key, state, meta string, _ Activation) Committer {
+func (m *InMemory) Open(key, state, meta string, _ Activation) Committer {
 	now := time.Now()
 	c := &memoryCommitter{mode: m, key: key, opened: now, meta: dedup.Unpack(meta, now)}
 	c.committed = SnapshotOf([]byte(state), &c.meta)
@@ -28,7 +28,7 @@ func (m *Memory) Open(key, state, meta string, _ Activation) Committer {
 }
 
 // Durable implements [Mode].
-func (m *Memory) Durable() bool { return false }
+func (m *InMemory) Durable() bool { return false }
 
 // trimInterval is the number of receipts after which a memoryCommitter trims them, which takes time
 // proportional to their number.
@@ -38,7 +38,7 @@ const trimInterval = 256
 // receipt take effect together, before or after a kill. Only messages get receipts, because only an
 // outbox repeats an attempt that may have run.
 type memoryCommitter struct {
-	mode   *Memory
+	mode   *InMemory
 	key    string
 	opened time.Time
 

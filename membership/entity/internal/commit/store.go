@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Store is the [Mode] of a host with a store.
-type Store struct {
+// InStore is the [Mode] of a host with a store.
+type InStore struct {
 	Life    context.Context // of the host
 	Kind    string
 	Client  *store.Client
@@ -53,7 +53,7 @@ type Store struct {
 }
 
 // Open implements [Mode].
-func (m *Store) Open(key, _, _ string, a Activation) Committer {
+func (m *InStore) Open(key, _, _ string, a Activation) Committer {
 	c := &storeCommitter{mode: m, key: key, activation: a, generation: m.Client.Fence.Generation()}
 	c.progress.L = &c.mu
 	c.previous = m.dormant.take(key) // whoever holds the key may write it, so the record must not stay
@@ -62,15 +62,15 @@ func (m *Store) Open(key, _, _ string, a Activation) Committer {
 }
 
 // Durable implements [Mode].
-func (m *Store) Durable() bool { return true }
+func (m *InStore) Durable() bool { return true }
 
 // Conflicts returns the number of commits that found another version in the store.
-func (m *Store) Conflicts() uint64 { return m.conflicts.Load() }
+func (m *InStore) Conflicts() uint64 { return m.conflicts.Load() }
 
 // A storeCommitter commits the runs of one activation to the store. This file has the steps before a
 // run, and group.go those after it.
 type storeCommitter struct {
-	mode       *Store
+	mode       *InStore
 	key        string
 	activation Activation
 

@@ -6,7 +6,7 @@ import (
 )
 
 // This file holds the operations on the Meta of a key in memory mode, where it moves with the state.
-// Package table keeps it encoded, and the empty string encodes the zero Meta.
+// Package keys keeps it encoded, and the empty string encodes the zero Meta.
 
 // TombstoneTTL is how long after its last call a key without a state keeps its receipts. After that,
 // [Meta.Begin] refuses their calls. The margin allows for the clocks of different hosts.

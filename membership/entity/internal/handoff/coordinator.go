@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 )
 
 const (
@@ -32,7 +32,7 @@ type coordinator struct {
 
 // A sharedSurvey is two rounds on behalf of the hosts that asked before it began.
 type sharedSurvey struct {
-	epoch   table.Epoch
+	epoch   keys.Epoch
 	done    chan struct{}
 	rounds  [2]round
 	missing []string
@@ -63,7 +63,7 @@ func (c *coordinator) serve(ctx context.Context, from string, req protocol.Surve
 }
 
 // join returns the next survey of an epoch. One that waits for another epoch ends inconclusively.
-func (c *coordinator) join(epoch table.Epoch) *sharedSurvey {
+func (c *coordinator) join(epoch keys.Epoch) *sharedSurvey {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.next != nil && c.next.epoch.Context != epoch.Context {

@@ -1,5 +1,5 @@
 // Package handoff runs the protocol between the hosts of a kind, which docs/internals/protocol.md specifies.
-// The rules and the state that it acts on belong to package table; this package does the I/O.
+// The rules and the state that it acts on belong to package keys; this package does the I/O.
 //
 //   - A [Sender] ships the states that the table has queued, and a [Receiver] takes each batch once.
 //   - A [Settler] surveys the other hosts, so that the table can pass its ownership barrier. In a

@@ -12,9 +12,9 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -24,7 +24,7 @@ type DrainerConfig struct {
 	Instance  protocol.Instance
 	Router    *route.Router
 	Announcer *route.Announcer
-	Table     *table.Table
+	Table     *keys.Table
 	Settler   *Settler
 	Receiver  *Receiver
 	Forwarder *Forwarder
@@ -225,7 +225,7 @@ func (d *Drainer) withdraw(ctx context.Context) (resumes int64, err error) {
 
 // released reports whether all other hosts have the placement of the epoch, and no batch in flight
 // to this one. It gives up when ctx or the epoch ends.
-func (d *Drainer) released(ctx context.Context, epoch table.Epoch, resumes int64) bool {
+func (d *Drainer) released(ctx context.Context, epoch keys.Epoch, resumes int64) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(epoch.Context, cancel)

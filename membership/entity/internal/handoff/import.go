@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -25,7 +25,7 @@ const importers = 64
 type InStore struct {
 	Life    context.Context // of the host
 	Store   *store.Client
-	Table   *table.Table
+	Table   *keys.Table
 	Program Deriver
 	Log     *slog.Logger
 }

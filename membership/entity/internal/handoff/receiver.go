@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -108,8 +108,8 @@ func (r *Receiver) isOldSender(instance protocol.Instance) bool {
 
 // InMemory is the destination of a host in memory mode.
 type InMemory struct {
-	Table   *table.Table
-	Program table.Program
+	Table   *keys.Table
+	Program keys.Program
 	Log     *slog.Logger
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -25,7 +25,7 @@ const (
 type Sender struct {
 	life  context.Context
 	peers *Peers
-	table *table.Table
+	table *keys.Table
 
 	mu    sync.Mutex
 	idle  sync.Cond         // signaled when the last lane to a receiver ends
@@ -40,7 +40,7 @@ type lanes struct {
 }
 
 // NewSender returns the sender of a table. The context is the lifetime of the host.
-func NewSender(life context.Context, peers *Peers, t *table.Table) *Sender {
+func NewSender(life context.Context, peers *Peers, t *keys.Table) *Sender {
 	s := &Sender{life: life, peers: peers, table: t, lanes: make(map[string]*lanes)}
 	s.idle.L = &s.mu
 	return s
@@ -104,7 +104,7 @@ func (s *Sender) endLane(to string, lane int, queueEmpty bool) bool {
 }
 
 func (s *Sender) runLane(to string, lane int) {
-	var shipment table.Shipment
+	var shipment keys.Shipment
 	var body []byte
 	var backoff flow.Backoff
 	for {

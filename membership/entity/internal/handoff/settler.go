@@ -7,9 +7,9 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -34,12 +34,12 @@ type Settler struct {
 	router      *route.Router
 	peers       *Peers
 	exchange    *Exchange
-	table       *table.Table
+	table       *keys.Table
 	coordinator coordinator
 }
 
 // NewSettler returns the settler of a table. The context is the lifetime of the host.
-func NewSettler(life context.Context, instance protocol.Instance, r *route.Router, peers *Peers, x *Exchange, t *table.Table) *Settler {
+func NewSettler(life context.Context, instance protocol.Instance, r *route.Router, peers *Peers, x *Exchange, t *keys.Table) *Settler {
 	s := &Settler{life: life, self: r.Cluster().ID(), stored: instance.Stored(), router: r, peers: peers, exchange: x, table: t}
 	s.coordinator.settler = s
 	return s
@@ -84,7 +84,7 @@ func (s *Settler) Run() {
 // The argument holds for each key separately. So settle accepts busy keys and settles all others,
 // because a busy handler may be waiting for one of them. That includes a key that was busy in an
 // earlier attempt, and had no state to send.
-func (s *Settler) settle(attempt table.Settlement) bool {
+func (s *Settler) settle(attempt keys.Settlement) bool {
 	ctx, p := attempt.Context, attempt.Placement
 	if result, ok := s.askCoordinator(ctx, p); ok {
 		return s.table.Settle(attempt, nil, result.OnlyStores)

@@ -65,9 +65,9 @@ type Host struct {
 	Draining func() bool
 }
 
-// Store lists the ways in which a [Monitor] reaches the store. Both backends are those of
+// StoreAccess lists the ways in which a [Monitor] reaches the store. Both backends are those of
 // store.OwnKind.
-type Store struct {
+type StoreAccess struct {
 	Client   *store.Client
 	Identity store.Backend // as for store.Identify
 	Records  store.Backend // uses the same operations as Client
@@ -89,7 +89,7 @@ type Status struct {
 // A Monitor is the [Checker] of a host in store mode. It is safe for concurrent use.
 type Monitor struct {
 	host    Host
-	store   Store
+	store   StoreAccess
 	witness *witness
 
 	mu     sync.Mutex
@@ -110,7 +110,7 @@ type Monitor struct {
 }
 
 // NewMonitor returns the monitor of a host's store.
-func NewMonitor(h Host, s Store) *Monitor {
+func NewMonitor(h Host, s StoreAccess) *Monitor {
 	w := &witness{router: h.Router, store: s}
 	probe := func(ctx context.Context) error { return store.ProbeWrite(ctx, s.Records) }
 	return &Monitor{host: h, store: s, witness: w, arbiter: arbiter{host: h, witness: w, probe: probe}}

@@ -28,7 +28,7 @@ const (
 // reply, or whose release lacks the request, gives no evidence. It is safe for concurrent use.
 type witness struct {
 	router *route.Router
-	store  Store
+	store  StoreAccess
 }
 
 // handleProbe is the handler of protocol.ProbeEvent.

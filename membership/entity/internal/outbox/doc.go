@@ -1,10 +1,11 @@
 // Package outbox delivers messages and alarms: it calls them at their keys' owners, and repeats those that
-// fail. A host chooses its [Outbox] once: a dispatch.Dispatcher in memory mode, or a [Store]. They are built
+// fail. A host chooses its [Outbox] once: a memory.Dispatcher in memory mode, or an [InStore]. They are built
 // from these parts, each of which imports only those after it:
 //
 //   - Package scheduler runs the stored rows of a host's own keys. Its comment explains a row's states.
-//   - Package queue finds and changes those rows, natively or through the compatibility adapter.
-//   - Package dispatch delivers from memory.
+//   - Package queue finds and changes those rows, natively or through an adapter from package compat.
+//   - Package memory delivers from memory. The scheduler does not import it.
+//   - Package delivery has the parts that both modes share.
 //   - Package policy decides how many rows a host takes, and when a row runs again.
 //
 // All types are safe for concurrent use.

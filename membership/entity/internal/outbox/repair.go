@@ -11,7 +11,7 @@ import (
 
 // listedKinds returns the kinds whose rows this host shows to an operator: its own, and those whose hosts
 // cannot, because they lack this store.
-func (o *Store) listedKinds(reader bool) []string {
+func (o *InStore) listedKinds(reader bool) []string {
 	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.Obstacle(store.Message{Kind: kind}) == nil })
 	if reader {
 		kinds = append(kinds, o.Kind)
@@ -21,7 +21,7 @@ func (o *Store) listedKinds(reader bool) []string {
 
 // lists reports whether this host may change a row. Scripts for earlier releases name the sender's kind
 // for any row that has no host.
-func (o *Store) lists(ctx context.Context, id string, reader bool) (bool, error) {
+func (o *InStore) lists(ctx context.Context, id string, reader bool) (bool, error) {
 	// The set is revised only every few seconds.
 	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.checkHost(kind) == nil })
 	if reader {
@@ -36,7 +36,7 @@ func (o *Store) lists(ctx context.Context, id string, reader bool) (bool, error)
 }
 
 // Pending implements [Outbox].
-func (o *Store) Pending(ctx context.Context, limit int, reader bool) (rows []store.Row, err error) {
+func (o *InStore) Pending(ctx context.Context, limit int, reader bool) (rows []store.Row, err error) {
 	for _, kind := range o.listedKinds(reader) {
 		stored, err := o.queue.List(ctx, kind, limit)
 		if err != nil {
@@ -48,20 +48,20 @@ func (o *Store) Pending(ctx context.Context, limit int, reader bool) (rows []sto
 }
 
 // SavedErrors implements [Outbox].
-func (o *Store) SavedErrors(ctx context.Context, rows []store.Row) map[string]store.LastError {
+func (o *InStore) SavedErrors(ctx context.Context, rows []store.Row) map[string]store.LastError {
 	saved, err := o.queue.SavedErrors(ctx, rows)
 	o.LogQueueFailure(err) // the rows are worth listing without their errors
 	return saved
 }
 
 // ForgetErrors implements [Outbox].
-func (o *Store) ForgetErrors(ctx context.Context, key string) error {
+func (o *InStore) ForgetErrors(ctx context.Context, key string) error {
 	o.ForgetFailures(key)
 	return o.queue.PruneErrors(ctx)
 }
 
 // Retry implements [Outbox].
-func (o *Store) Retry(ctx context.Context, id string, reader bool) (bool, error) {
+func (o *InStore) Retry(ctx context.Context, id string, reader bool) (bool, error) {
 	if listed, err := o.lists(ctx, id, reader); !listed {
 		return false, err
 	}
@@ -69,7 +69,7 @@ func (o *Store) Retry(ctx context.Context, id string, reader bool) (bool, error)
 }
 
 // Drop implements [Outbox].
-func (o *Store) Drop(ctx context.Context, id string, reader bool) (bool, error) {
+func (o *InStore) Drop(ctx context.Context, id string, reader bool) (bool, error) {
 	o.Forget(id, false)
 	if listed, err := o.lists(ctx, id, reader); !listed {
 		return false, err
@@ -78,10 +78,10 @@ func (o *Store) Drop(ctx context.Context, id string, reader bool) (bool, error) 
 }
 
 // Dropped implements [Outbox].
-func (o *Store) Dropped(id string) { o.Forget(id, true) }
+func (o *InStore) Dropped(id string) { o.Forget(id, true) }
 
 // RetryFailed implements [Outbox].
-func (o *Store) RetryFailed(ctx context.Context, reader bool) (int, error) {
+func (o *InStore) RetryFailed(ctx context.Context, reader bool) (int, error) {
 	if !reader {
 		return 0, nil
 	}
@@ -90,7 +90,7 @@ func (o *Store) RetryFailed(ctx context.Context, reader bool) (int, error) {
 }
 
 // DropMessages implements [Outbox].
-func (o *Store) DropMessages(ctx context.Context, kind, key string, owner bool) (int, error) {
+func (o *InStore) DropMessages(ctx context.Context, kind, key string, owner bool) (int, error) {
 	if kind != o.Kind { // only the hosts of that kind hold its rows
 		return 0, nil
 	}

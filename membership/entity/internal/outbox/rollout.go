@@ -4,7 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/memory"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -12,13 +13,13 @@ import (
 // adopted from hosts in memory mode. Those stay in memory, because their receivers may have no store.
 type Adopting struct {
 	Outbox
-	Adopted *dispatch.Dispatcher
+	Adopted *memory.Dispatcher
 }
 
 // NewAdopting adds an empty outbox for adopted messages to own.
-func NewAdopting(own Outbox, c dispatch.Config) Adopting {
-	c.Schedule = dispatch.NewSchedule() // the alarms belong to own
-	return Adopting{Outbox: own, Adopted: dispatch.New(c)}
+func NewAdopting(own Outbox, c delivery.Config) Adopting {
+	c.Schedule = delivery.NewSchedule() // the alarms belong to own
+	return Adopting{Outbox: own, Adopted: memory.New(c)}
 }
 
 // Run implements [Outbox].

@@ -8,7 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/scheduler"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -16,11 +16,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Store is the outbox of a host in store mode. The store's queue holds every message and alarm until it has
+// InStore is the outbox of a host in store mode. The store's queue holds every message and alarm until it has
 // taken effect, and the scheduler at the owner of its key runs it.
-type Store struct {
-	dispatch.Config
-	*dispatch.Reporter
+type InStore struct {
+	delivery.Config
+	*delivery.Reporter
 	*scheduler.Scheduler
 
 	router   *route.Router // of the host's kind
@@ -32,17 +32,17 @@ type Store struct {
 	unhosted unhostedKinds
 }
 
-// NewStore returns the outbox for a store's queue. It supplies the Reporter of c.
-func NewStore(c scheduler.Config, client *store.QueueClient, records store.Backend) *Store {
-	c.Reporter = dispatch.NewReporter(c.Config)
-	return &Store{
+// NewInStore returns the outbox for a store's queue. It supplies the Reporter of c.
+func NewInStore(c scheduler.Config, client *store.QueueClient, records store.Backend) *InStore {
+	c.Reporter = delivery.NewReporter(c.Config)
+	return &InStore{
 		Config: c.Config, Reporter: c.Reporter, Scheduler: scheduler.New(c),
 		router: c.Routes.Router(c.Kind), queue: c.Queue, client: client, records: records, storeID: c.StoreID,
 	}
 }
 
 // Run implements [Outbox].
-func (o *Store) Run() {
+func (o *InStore) Run() {
 	go func() {
 		o.MeasureBacklog(o.measure)
 		o.router.Cluster().ReportUnhosted(o.Kind, nil)
@@ -51,7 +51,7 @@ func (o *Store) Run() {
 }
 
 // Sent passes messages that are committed to the store to the owners of their keys.
-func (o *Store) Sent(messages []store.Message) {
+func (o *InStore) Sent(messages []store.Message) {
 	now := time.Now()
 	for _, m := range messages {
 		if m.Due.After(now) { // the owner takes a delayed message from the queue
@@ -91,7 +91,7 @@ func MeasureKind(ctx context.Context, q *queue.Queue, records store.Backend, kin
 }
 
 // measure returns the backlog of the host's kind, and reports those of the kinds without a host.
-func (o *Store) measure() (store.Backlog, error) {
+func (o *InStore) measure() (store.Backlog, error) {
 	ctx, cancel := context.WithTimeout(o.Life, o.StoreTimeout)
 	defer cancel()
 	b, err := o.queue.Measure(ctx)

@@ -25,12 +25,12 @@ const (
 )
 
 // checkHost returns the reason that no host of a kind takes rows from this host's store, or nil.
-func (o *Store) checkHost(kind string) error {
+func (o *InStore) checkHost(kind string) error {
 	return o.Routes.Router(kind).Placement().CheckStore(o.storeID)
 }
 
 // Obstacle implements [Outbox].
-func (o *Store) Obstacle(m store.Message) error {
+func (o *InStore) Obstacle(m store.Message) error {
 	err := o.checkHost(m.Kind)
 	if errors.Is(err, protocol.ErrNoHost) {
 		return nil
@@ -40,7 +40,7 @@ func (o *Store) Obstacle(m store.Message) error {
 
 // inspectsQueue reports whether this is the host that looks for kinds without one: the owner of the
 // empty key, in the first kind that has a host of the store.
-func (o *Store) inspectsQueue() bool {
+func (o *InStore) inspectsQueue() bool {
 	cluster := o.router.Cluster()
 	if o.router.Placement().Owner("") != cluster.ID() {
 		return false
@@ -56,7 +56,7 @@ func (o *Store) inspectsQueue() bool {
 }
 
 // measureUnhosted returns the host's part of membership.Cluster.Unhosted.
-func (o *Store) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
+func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
 	inspects := o.inspectsQueue()
 	var withRows []string // includes the kinds whose rows are not due yet, which no count shows
 	if inspects {
@@ -86,7 +86,7 @@ func (o *Store) measureUnhosted(ctx context.Context) (queues []membership.Entity
 	return queues
 }
 
-func (o *Store) measureKind(ctx context.Context, kind string) (membership.EntityStats, error) {
+func (o *InStore) measureKind(ctx context.Context, kind string) (membership.EntityStats, error) {
 	q, err := MeasureKind(ctx, o.queue, o.records, kind)
 	for _, r := range o.router.Cluster().Separated() {
 		if slices.Contains(r.Kinds, kind) {
@@ -97,7 +97,7 @@ func (o *Store) measureKind(ctx context.Context, kind string) (membership.Entity
 }
 
 // warnOfWait logs the old rows of a kind that no replica hosts, given the error of checkHost.
-func (o *Store) warnOfWait(q membership.EntityStats, cause error) {
+func (o *InStore) warnOfWait(q membership.EntityStats, cause error) {
 	oldest := max(q.OldestMessage, q.OldestAlarm)
 	if q.Replicas > 0 || oldest < unhostedGrace || !o.unhosted.allowWarning(q.Kind) {
 		return

@@ -60,9 +60,9 @@ type Invocation struct {
 	// Ticket is that of the [TurnRequest] which the host has granted for this delivery, if any.
 	Ticket uint64 `cbor:"18,keyasint,omitempty"`
 
-	// Record identifies the record of a stored message or alarm at the key's owner, which is then the caller.
-	// A host that lacks the record refuses the delivery.
-	Record uint64 `cbor:"23,keyasint,omitempty"`
+	// Task identifies the scheduler's task for a stored message or alarm at the key's owner, which is then the caller.
+	// A host that lacks the task refuses the delivery.
+	Task uint64 `cbor:"23,keyasint,omitempty"`
 
 	// RequestID is set for a call that other calls may repeat. Such a call travels with [RequestIDStore].
 	RequestID *RequestID `cbor:"19,keyasint,omitempty"`

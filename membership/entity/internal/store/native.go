@@ -10,7 +10,7 @@ import (
 // unexported alias, and calls [Bind]. It has no exported method, so it adds nothing to the store's API.
 type Native struct {
 	owner    any
-	table    Table
+	table    QueueTable
 	readOnly func(error) bool
 
 	listeners sync.Map // of *listener
@@ -27,7 +27,7 @@ type embedder interface{ nativePart() *Native }
 func (n *Native) nativePart() *Native { return n }
 
 // Bind declares t to be the queue of owner, which is a pointer to the store that embeds n.
-func Bind(n *Native, owner any, t Table) {
+func Bind(n *Native, owner any, t QueueTable) {
 	n.owner = owner
 	n.table = t
 }
@@ -42,20 +42,20 @@ func ReadOnly(s any, err error) bool {
 	return ok && e.nativePart().readOnly != nil && e.nativePart().readOnly(err)
 }
 
-// A Forwarder is a test's wrapper that keeps its hosts on the [Table] of the store inside it. Its methods
+// A Forwarder is a test's wrapper that keeps its hosts on the [QueueTable] of the store inside it. Its methods
 // use only standard types, so that the tests of other modules can implement them.
 type Forwarder interface {
 	// NativeStore returns the wrapped store, which may be another Forwarder, or nil to select the adapter.
 	NativeStore() any
 
-	// AroundQueue is called instead of the Table's method with the name op. It may call run, which returns
+	// AroundQueue is called instead of the QueueTable's method with the name op. It may call run, which returns
 	// the number of rows in the result. If it returns an error, that result is discarded.
 	AroundQueue(ctx context.Context, op string, run func(context.Context) (rows int, err error)) error
 }
 
 // TableOf returns the queue of one of this module's stores, or of a [Forwarder]. It returns nil for any other
-// wrapper, whose methods the Table would bypass.
-func TableOf(s any) Table {
+// wrapper, whose methods the QueueTable would bypass.
+func TableOf(s any) QueueTable {
 	if f, ok := s.(Forwarder); ok {
 		if t := TableOf(f.NativeStore()); t != nil {
 			return Intercept(t, f.AroundQueue)
@@ -70,7 +70,7 @@ func TableOf(s any) Table {
 
 // InnerTable is like [TableOf], but also passes through a wrapper that embeds the store, as the methods of
 // entity.BulkStore do.
-func InnerTable(s any) Table {
+func InnerTable(s any) QueueTable {
 	if e, ok := s.(embedder); ok {
 		return e.nativePart().table
 	}
@@ -117,11 +117,11 @@ func Listen(life context.Context, s any, kind string, enqueued func(key string))
 // An Interceptor is a function like Forwarder.AroundQueue.
 type Interceptor = func(ctx context.Context, op string, run func(context.Context) (rows int, err error)) error
 
-// Intercept returns a Table that passes each call of t through around.
-func Intercept(t Table, around Interceptor) Table { return intercepted{t, around} }
+// Intercept returns a QueueTable that passes each call of t through around.
+func Intercept(t QueueTable, around Interceptor) QueueTable { return intercepted{t, around} }
 
 type intercepted struct {
-	table  Table
+	table  QueueTable
 	around Interceptor
 }
 

@@ -62,7 +62,7 @@ type Row struct {
 	Pos int64
 
 	// Status and Crashes count only while StatusDue, the Due that was written with them, equals Due. A
-	// [Table] returns all three as they are stored, and [Decode] applies that rule.
+	// [QueueTable] returns all three as they are stored, and [Decode] applies that rule.
 	Status    Status
 	Crashes   int
 	StatusDue time.Time

@@ -24,7 +24,7 @@ const (
 // the scheduled rows that have become due, which gives them their positions.
 type round struct {
 	kind  string
-	table store.Table
+	table store.QueueTable
 	arcs  []store.Arc
 
 	ready, scheduled Reads
@@ -51,7 +51,7 @@ type lap struct {
 }
 
 // newRound starts at a random position, or frequent changes of the ring would favor the first keys.
-func newRound(kind string, t store.Table, arcs []store.Arc) *round {
+func newRound(kind string, t store.QueueTable, arcs []store.Arc) *round {
 	return &round{
 		kind: kind, table: t, arcs: arcs,
 		cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true},

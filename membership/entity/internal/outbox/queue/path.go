@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// A Path is one way to read and change the rows of a store. Its methods are like those of store.Table, but return
+// A Path is one way to read and change the rows of a store. Its methods are like those of store.QueueTable, but return
 // decoded rows, and the error of List is for the operator. It is safe for concurrent use.
 type Path interface {
 	Change(ctx context.Context, changes []store.Change) ([]store.Row, error)
@@ -47,22 +47,22 @@ type ErrorLog interface {
 
 // nativePath is the [Path] to one of this module's stores on schema 2. A changed row needs no decoding.
 type nativePath struct {
-	store.Table
+	store.QueueTable
 	leases store.Leases
 }
 
 func (p nativePath) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
-	rows, now, err := p.Table.Held(ctx, q)
+	rows, now, err := p.QueueTable.Held(ctx, q)
 	return decode(rows), now, err
 }
 
 func (p nativePath) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	rows, err := p.Table.List(ctx, kind, limit)
+	rows, err := p.QueueTable.List(ctx, kind, limit)
 	return decode(rows), store.ReadError(err)
 }
 
 func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
-	b, err := p.Table.Measure(ctx, kind)
+	b, err := p.QueueTable.Measure(ctx, kind)
 	capped := max(b.Messages, b.LateAlarms)+b.Parked >= store.MaxCount
 	if err != nil || !capped || max(b.OldestMessage, b.OldestAlarm) >= NotableAge {
 		return b, err

@@ -12,7 +12,7 @@ import (
 
 // A sortedTable serves the reads of a survey from rows in the order of their positions.
 type sortedTable struct {
-	store.Table
+	store.QueueTable
 	rows  []store.Row
 	reads int
 }

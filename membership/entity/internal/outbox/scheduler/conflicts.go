@@ -30,27 +30,27 @@ type streak struct {
 
 // note records the outcome of a delivery, and returns its error. That wraps protocol.ErrRepeatedConflict once the
 // row's conflicts are no longer routine.
-func (cs conflicts) note(r *record, err error, now time.Time) error {
+func (cs conflicts) note(t *task, err error, now time.Time) error {
 	if !errors.Is(err, protocol.ErrConflict) {
 		if !protocol.IsRefusal(err) { // otherwise the handler has not run
-			delete(cs, r.ID)
+			delete(cs, t.ID)
 		}
 		return err
 	}
-	s := cs[r.ID]
-	if s.count == 0 || r.IsAlarm() && !s.alarm.Equal(r.Created) {
-		s = streak{began: now, alarm: r.Created}
+	s := cs[t.ID]
+	if s.count == 0 || t.IsAlarm() && !s.alarm.Equal(t.Created) {
+		s = streak{began: now, alarm: t.Created}
 	}
 	s.count++
 	s.last = now
-	cs[r.ID] = s
+	cs[t.ID] = s
 	if s.count <= routineConflicts {
 		return err
 	}
 	return fmt.Errorf("%d runs in a row: %w", s.count, protocol.ErrRepeatedConflict)
 }
 
-// prune forgets the rows that have not come back, given the host's records by ID.
-func (cs conflicts) prune(records map[string]*record, now time.Time) {
-	maps.DeleteFunc(cs, func(id string, s streak) bool { return now.Sub(s.last) > conflictMemory && records[id] == nil })
+// prune forgets the rows that have not come back, given the host's tasks by ID.
+func (cs conflicts) prune(tasks map[string]*task, now time.Time) {
+	maps.DeleteFunc(cs, func(id string, s streak) bool { return now.Sub(s.last) > conflictMemory && tasks[id] == nil })
 }

@@ -23,7 +23,7 @@ func TestConflictsRepeat(t *testing.T) {
 		{"a refusal does not", []error{conflict, conflict, protocol.ErrPaused, conflict}, false, true},
 		{"the key's next alarm starts over", []error{conflict, conflict, conflict}, true, false},
 	} {
-		cs, r := make(conflicts), &record{Message: store.Message{ID: "id", Created: now}}
+		cs, r := make(conflicts), &task{Message: store.Message{ID: "id", Created: now}}
 		var err error
 		for _, outcome := range tt.outcomes {
 			if tt.newAlarm {

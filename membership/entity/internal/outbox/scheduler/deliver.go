@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
@@ -16,20 +16,20 @@ import (
 // Begin reports whether the handler of a message or an alarm may start. If so, the entity calls
 // [Scheduler.End] after it.
 //
-// A record starts at most once. A drop leaves a started record alone, so a repetition of its call, as after a kill
+// A task starts at most once. A drop leaves a started task alone, so a repetition of its call, as after a kill
 // of the entity, could otherwise run a message that has been deleted.
 func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if inv.Record == 0 { // another host holds the row
+	if inv.Task == 0 { // another host holds the row
 		return !s.drops.deleted(inv.Message)
 	}
-	r := s.records[inv.Record]
-	if r == nil || r.started() || s.drops.since(&r.Message, r.added) {
+	t := s.tasks[inv.Task]
+	if t == nil || t.started() || s.drops.since(&t.Message, t.added) {
 		return false
 	}
-	s.advanceLocked(r, running)
-	s.fillLocked(r.lane)
+	s.advanceLocked(t, running)
+	s.fillLocked(t.lane)
 	if s.config.Limits.MaxRate > 0 && s.room().Opens > 0 { // the search must learn when the next turn comes
 		s.config.Schedule.Wake()
 	}
@@ -37,25 +37,25 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 }
 
 // End frees the slot of a handler that has returned. The next row need not wait for its commit. If the handler
-// has skipped the user code, as for an alarm that is not quite due, the record has not started after all.
+// has skipped the user code, as for an alarm that is not quite due, the task has not started after all.
 func (s *Scheduler) End(inv *protocol.Invocation, skipped bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch r := s.records[inv.Record]; {
-	case r == nil:
+	switch t := s.tasks[inv.Task]; {
+	case t == nil:
 	case skipped:
-		s.advanceLocked(r, sent)
+		s.advanceLocked(t, sent)
 	default:
-		s.endRunLocked(r)
+		s.endRunLocked(t)
 	}
 }
 
-func (s *Scheduler) endRunLocked(r *record) {
-	if r.stage == running {
-		took := time.Since(r.since)
-		r.lane.run = policy.EstimateRun(r.lane.run, took)
+func (s *Scheduler) endRunLocked(t *task) {
+	if t.stage == running {
+		took := time.Since(t.since)
+		t.lane.run = policy.EstimateRun(t.lane.run, took)
 		s.load.Run = policy.EstimateRun(s.load.Run, took)
-		s.advanceLocked(r, committing)
+		s.advanceLocked(t, committing)
 	}
 }
 
@@ -65,83 +65,83 @@ type turnSource interface {
 	ForfeitTurn(key string, ticket uint64)
 }
 
-// deliver makes one attempt to run a record, which has had the given failures.
-func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
+// deliver makes one attempt to run a task, which has had the given failures.
+func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 	flow.GrowStack()
 	inv := protocol.Invocation{Retries: failures}
 	calling := running // another host does not report the start of the handler
 	var turns turnSource = s.router
-	if r.local {
+	if t.local {
 		turns = s.config.Gate
-		inv.Record, calling = r.serial, sent
+		inv.Task, calling = t.serial, sent
 	}
 	// Without a rate, the first call has no ticket. If it is refused, it has loaded the state outside a turn.
 	for needsTurn := s.config.Limits.MaxRate > 0; ; needsTurn = true {
-		if needsTurn && s.advance(r, awaitingTurn) {
-			inv.Ticket = turns.AwaitTurn(ctx, r.Key, false)
+		if needsTurn && s.advance(t, awaitingTurn) {
+			inv.Ticket = turns.AwaitTurn(ctx, t.Key, false)
 		}
-		if !s.advance(r, calling) {
-			turns.ForfeitTurn(r.Key, inv.Ticket)
+		if !s.advance(t, calling) {
+			turns.ForfeitTurn(t.Key, inv.Ticket)
 			return
 		}
-		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(r.Key) {
-			s.noteBusy(r)
+		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
+			s.noteBusy(t)
 		}
 		began := time.Now()
-		early, err := s.invoke(ctx, r, inv)
+		early, err := s.invoke(ctx, t, inv)
 		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) { // no entity may have seen the ticket
-			turns.ForfeitTurn(r.Key, inv.Ticket)
+			turns.ForfeitTurn(t.Key, inv.Ticket)
 		}
 		if !errors.Is(err, protocol.ErrNoTurn) {
-			s.finish(r, time.Since(began), early, err)
+			s.finish(t, time.Since(began), early, err)
 			return
 		}
 	}
 }
 
-// advance moves a record to a stage, and reports false if it has been released.
-func (s *Scheduler) advance(r *record, to stage) bool {
+// advance moves a task to a stage, and reports false if it has been released.
+func (s *Scheduler) advance(t *task, to stage) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.lane != nil && r.stage != to {
-		s.advanceLocked(r, to)
+	if t.lane != nil && t.stage != to {
+		s.advanceLocked(t, to)
 	}
-	return r.lane != nil
+	return t.lane != nil
 }
 
-// noteBusy frees the slot of a record whose entity is running a call, which may take long.
-func (s *Scheduler) noteBusy(r *record) {
+// noteBusy frees the slot of a task whose entity is running a call, which may take long.
+func (s *Scheduler) noteBusy(t *task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l := r.lane; l != nil && l.inFlight() == 1 {
+	if l := t.lane; l != nil && l.inFlight() == 1 {
 		s.stallLocked(l)
 	}
 }
 
-// invoke calls the handler of a record. For an alarm that is not yet due at its key, it returns the time
+// invoke calls the handler of a task. For an alarm that is not yet due at its key, it returns the time
 // that remains. It does not repeat a message that has run: after a conflict that may be consumed already,
 // and would fail every group that it joins.
-func (s *Scheduler) invoke(ctx context.Context, r *record, inv protocol.Invocation) (early time.Duration, err error) {
+func (s *Scheduler) invoke(ctx context.Context, t *task, inv protocol.Invocation) (early time.Duration, err error) {
 	c := &s.config
-	if r.IsAlarm() {
-		inv.Counted = r.added.UnixMicro()
-		return dispatch.InvokeAlarm(ctx, c.Routes.Alarm(c.Kind), r.Key, inv)
+	if t.IsAlarm() {
+		inv.Counted = t.added.UnixMicro()
+		return delivery.InvokeAlarm(ctx, c.Routes.Alarm(c.Kind), t.Key, inv)
 	}
-	ctx, inv, err = dispatch.InvocationOf(ctx, &r.Message, inv)
+	ctx, inv, err = delivery.InvocationOf(ctx, &t.Message, inv)
 	if err != nil {
 		return 0, err
 	}
 	inv.Store = c.StoreID
 	inv.Deletes = c.Drop != nil
-	result, err := c.Routes.Method(c.Kind, r.Method).Invoke(ctx, r.Key, inv, route.UntilRun)
+	result, err := c.Routes.Method(c.Kind, t.Method).Invoke(ctx, t.Key, inv, route.UntilRun)
 	if err != nil || len(result) == 0 || result[0] != protocol.ResultConsumed || c.Drop == nil {
 		return 0, err
 	}
-	return 0, s.deleteConsumed(ctx, r.ID)
+	return 0, s.deleteConsumed(ctx, t.ID)
 }
 
 // deleteConsumed deletes the row of a message that has run in memory mode. Its receiver remembers the ID
-// meanwhile, and the record keeps its place in the window, which bounds the IDs that matter.
+// meanwhile, and the task keeps its place in the window, which bounds the IDs that matter.
 func (s *Scheduler) deleteConsumed(ctx context.Context, id string) error {
 	const patience = 5 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -163,16 +163,16 @@ func (s *Scheduler) deleteRow(ctx context.Context, id string) error {
 }
 
 // finish ends a delivery that has taken the given time, and returns its row unless that is consumed.
-func (s *Scheduler) finish(r *record, took, early time.Duration, err error) {
+func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
-	released := r.lane == nil
-	m := r.Message
-	m.Attempts = r.failures + 1
+	released := t.lane == nil
+	m := t.Message
+	m.Attempts = t.failures + 1
 	if !released {
-		err = s.conflicts.note(r, err, time.Now())
+		err = s.conflicts.note(t, err, time.Now())
 	}
 	s.mu.Unlock()
-	if released || err != nil && s.config.Life.Err() != nil { // Run releases the record
+	if released || err != nil && s.config.Life.Err() != nil { // Run releases the task
 		return
 	}
 	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
@@ -180,16 +180,16 @@ func (s *Scheduler) finish(r *record, took, early time.Duration, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := r.lane
+	l := t.lane
 	if l == nil {
 		return
 	}
 	l.window.Observe(took)
-	s.endRunLocked(r)
-	s.removeLocked(r)
-	s.drops.endRun(r.ID, err)
+	s.endRunLocked(t)
+	s.removeLocked(t)
+	s.drops.endRun(t.ID, err)
 	if err != nil || early > 0 {
-		s.returnLocked(s.endingLocked(r, early, err))
+		s.returnLocked(s.endingLocked(t, early, err))
 	}
 	if errors.Is(err, protocol.ErrConflict) {
 		// After a move, the entity does not recognize the messages that it has consumed, and each fails a

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRecordStartsAtMostOnce(t *testing.T) {
-	inv := &protocol.Invocation{Record: 1}
+	inv := &protocol.Invocation{Task: 1}
 	for _, tt := range []struct {
 		name  string
 		after func(*Scheduler) // the first Begin
@@ -25,8 +25,8 @@ func TestRecordStartsAtMostOnce(t *testing.T) {
 	} {
 		l := &lane{key: "k"}
 		l.count[sent] = 1
-		r := &record{Message: store.Message{ID: "id", Key: l.key}, serial: inv.Record, added: time.Now(), lane: l, stage: sent}
-		s := &Scheduler{records: map[uint64]*record{r.serial: r}}
+		r := &task{Message: store.Message{ID: "id", Key: l.key}, serial: inv.Task, added: time.Now(), lane: l, stage: sent}
+		s := &Scheduler{tasks: map[uint64]*task{r.serial: r}}
 		if !s.Begin(inv) {
 			t.Fatalf("%s: the first Begin is refused", tt.name)
 		}

@@ -26,12 +26,12 @@
 //
 // # Where a message waits
 //
-// A message waits in the table, or in one record at its owner. The entity asks for that record just before
-// the handler, in [Scheduler.Begin]. Releasing the record therefore stops the message, even if its call is
+// A message waits in the table, or in one task at its owner. The entity asks for that task just before
+// the handler, in [Scheduler.Begin]. Releasing the task therefore stops the message, even if its call is
 // already in the entity's mailbox or waits for a turn of package gate. That is how a drop, a pause, a move
 // and a drain reach every message that has not started.
 //
-// A host has records for its free slots, plus a reserve of about 100 ms of work; see policy.Room. Long jobs
+// A host has tasks for its free slots, plus a reserve of about 100 ms of work; see policy.Room. Long jobs
 // thus have no reserve. At a limit, keys take turns in the order in which package queue offers them. If long
 // jobs follow short ones, the reserve returns to the table after about two seconds, except for the next row
 // to run. The queue offers those rows first, so they keep their turns.
@@ -64,5 +64,5 @@
 // # Concurrency
 //
 // One goroutine takes rows and looks, another renews and returns them, and each delivery has its own.
-// Scheduler.mu guards the records. It is not held during a delivery or a call to the store.
+// Scheduler.mu guards the tasks. It is not held during a delivery or a call to the store.
 package scheduler

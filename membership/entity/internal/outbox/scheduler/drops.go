@@ -38,12 +38,12 @@ func (s *Scheduler) Forget(id string, confirmed bool) {
 	if old := s.drops[id]; !old.alarm.IsZero() {
 		d.alarm, d.expires = old.alarm, old.expires
 	}
-	if r := s.byID[id]; r != nil && r.IsAlarm() && r.started() {
-		d.alarm, d.expires = r.Created, d.at.Add(protocol.MaxTimeout) // see endRun
+	if t := s.byID[id]; t != nil && t.IsAlarm() && t.started() {
+		d.alarm, d.expires = t.Created, d.at.Add(protocol.MaxTimeout) // see endRun
 	}
 	s.drops[id] = d
 	s.inbox.remove(id)
-	s.releaseWaitingLocked(func(r *record) bool { return r.ID == id })
+	s.releaseWaitingLocked(func(t *task) bool { return t.ID == id })
 }
 
 // ForgetMessages is like [Scheduler.Forget] for all messages to a key.
@@ -51,10 +51,10 @@ func (s *Scheduler) ForgetMessages(key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.drops["/"+key] = s.newDropLocked()
-	for _, r := range s.records {
+	for _, t := range s.tasks {
 		// A forwarded call may only be waiting, and a running handler can no longer commit.
-		if r.Key == key && !r.IsAlarm() && (!r.started() || !r.local) {
-			s.releaseLocked(r)
+		if t.Key == key && !t.IsAlarm() && (!t.started() || !t.local) {
+			s.releaseLocked(t)
 		}
 	}
 	if l := s.lanes[key]; l != nil {
@@ -68,7 +68,7 @@ func (s *Scheduler) Recall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.drops[allRows] = s.newDropLocked()
-	s.releaseWaitingLocked(func(*record) bool { return true })
+	s.releaseWaitingLocked(func(*task) bool { return true })
 }
 
 // newDropLocked returns a drop that lasts while a forwarded call can wait behind a handler. It removes

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -19,9 +19,9 @@ const (
 	faultMemory = time.Minute
 )
 
-// An ending is a record that has been removed without consuming its row, with the row's next state.
+// An ending is a task that has been removed without consuming its row, with the row's next state.
 type ending struct {
-	*record
+	*task
 	again   time.Time // when the row is due, unless it is parked; zero restores the state before the lease
 	verdict policy.Verdict
 	cause   string // the new last error, if any
@@ -34,25 +34,25 @@ type ending struct {
 }
 
 // endingLocked decides the next state of a row whose delivery has failed, or has come too early.
-func (s *Scheduler) endingLocked(r *record, early time.Duration, err error) *ending {
+func (s *Scheduler) endingLocked(t *task, early time.Duration, err error) *ending {
 	c := &s.config
-	blocked := s.faults.note(r, err, c.Outcomes)
+	blocked := s.faults.note(t, err, c.Outcomes)
 	if errors.Is(err, protocol.ErrRepeatedConflict) {
-		blocked = time.Since(s.conflicts[r.ID].began)
+		blocked = time.Since(s.conflicts[t.ID].began)
 	}
 	verdict := policy.Judge(policy.Attempt{
-		Err: err, Early: early, Failures: r.failures, Crashes: r.origin.Crashes,
+		Err: err, Early: early, Failures: t.failures, Crashes: t.origin.Crashes,
 		MaxAttempts: c.MaxAttempts, Exact: c.NoJitter, Blocked: blocked,
 	})
-	r.failures = verdict.Failures
-	e := &ending{record: r, again: time.Now().Add(verdict.Delay), verdict: verdict}
+	t.failures = verdict.Failures
+	e := &ending{task: t, again: time.Now().Add(verdict.Delay), verdict: verdict}
 	switch {
 	case errors.Is(err, protocol.ErrExhausted): // an earlier attempt has the cause
-		e.cause = c.Reporter.LastError(&r.Message)
+		e.cause = c.Reporter.LastError(&t.Message)
 	case protocol.IsRefusal(err) && c.Paused():
-		return &ending{record: r}
+		return &ending{task: t}
 	case err != nil && !policy.Routine(err):
-		e.cause = dispatch.ErrorText(err, store.MaxErrorLen)
+		e.cause = delivery.ErrorText(err, store.MaxErrorLen)
 	}
 	return e
 }
@@ -176,7 +176,7 @@ type fault struct{ began, last time.Time }
 // note records the error of a delivery, and returns the time for which its row may have been blocked. That
 // is negative after a conflict with another writer, which is no fault. A run that has built on a failed
 // commit ends in a conflict too.
-func (fs *faults) note(r *record, err error, outcomes *store.Outcomes) time.Duration {
+func (fs *faults) note(t *task, err error, outcomes *store.Outcomes) time.Duration {
 	now := time.Now()
 	if policy.Classify(err) != policy.Blocked {
 		return 0
@@ -194,8 +194,8 @@ func (fs *faults) note(r *record, err error, outcomes *store.Outcomes) time.Dura
 	}
 	f.last = now
 	fs.byCode[code] = f
-	if r.IsAlarm() {
+	if t.IsAlarm() {
 		return now.Sub(f.began)
 	}
-	return max(min(now.Sub(f.began), now.Sub(protocol.MessageTime(r.ID))), 0)
+	return max(min(now.Sub(f.began), now.Sub(protocol.MessageTime(t.ID))), 0)
 }

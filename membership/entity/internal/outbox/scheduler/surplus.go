@@ -12,13 +12,13 @@ import (
 
 // releaseSurplusLocked releases the keys at the end of the line for which the host no longer has room.
 // Their rows would pass for running, and count as suspects after a crash.
-func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*record, now time.Time) {
-	var line []*record
+func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
+	var line []*task
 	var longest time.Duration
-	for _, r := range heads {
-		if r.stage == awaitingTurn && r.local && r.leased() && !r.suspect {
-			line = append(line, r)
-			longest = max(longest, now.Sub(r.added))
+	for _, t := range heads {
+		if t.stage == awaitingTurn && t.local && t.leased() && !t.suspect {
+			line = append(line, t)
+			longest = max(longest, now.Sub(t.added))
 		}
 	}
 	// The first in line stays. A key that is often busy with calls gets a slot only by waiting for it.
@@ -29,16 +29,16 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*record, now time.Time)
 	if count <= 0 || longest < s.leasedWait() { // the estimate varies, and a return costs two writes
 		return
 	}
-	slices.SortFunc(line, func(a, b *record) int { return cmp.Compare(a.serial, b.serial) })
+	slices.SortFunc(line, func(a, b *task) int { return cmp.Compare(a.serial, b.serial) })
 	surplus := make(map[*lane]bool, count)
-	for _, r := range line[len(line)-count:] {
-		surplus[r.lane] = true
+	for _, t := range line[len(line)-count:] {
+		surplus[t.lane] = true
 	}
-	for _, r := range s.records {
-		if surplus[r.lane] && !r.started() {
-			keepsTurn := r == heads[r.lane] || r.IsAlarm()
-			s.removeLocked(r)
-			s.returnLocked(&ending{record: r, keepsTurn: keepsTurn})
+	for _, t := range s.tasks {
+		if surplus[t.lane] && !t.started() {
+			keepsTurn := t == heads[t.lane] || t.IsAlarm()
+			s.removeLocked(t)
+			s.returnLocked(&ending{task: t, keepsTurn: keepsTurn})
 		}
 	}
 }

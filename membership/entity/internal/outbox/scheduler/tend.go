@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// tendInterval is the time between two inspections of the records.
+	// tendInterval is the time between two inspections of the tasks.
 	tendInterval = 250 * time.Millisecond
 
 	// unleasedTime is how long a message may run without a lease. Its row is due after 2 seconds.
 	unleasedTime = 1500 * time.Millisecond
 
-	// maxWait is how long a message waits in a record, unless it is the next of its key.
+	// maxWait is how long a message waits in a task, unless it is the next of its key.
 	maxWait = unleasedTime + tendInterval
 )
 
@@ -54,13 +54,13 @@ func (s *Scheduler) tend() {
 	}
 }
 
-// A renewal is a record with the lease that it had before a statement.
+// A renewal is a task with the lease that it had before a statement.
 type renewal struct {
-	record *record
-	lease  lease
+	task  *task
+	lease lease
 }
 
-// inspect corrects the estimates that have turned out wrong, and lists the records that need a new lease.
+// inspect corrects the estimates that have turned out wrong, and lists the tasks that need a new lease.
 func (s *Scheduler) inspect() (renewals []renewal) {
 	now, term := time.Now(), s.term()
 	s.mu.Lock()
@@ -91,26 +91,26 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 		return unused
 	})
 
-	for _, r := range s.records {
-		due := r.lease.expires.Sub(now) <= term/2
-		if r.lease.expires.IsZero() {
-			due = (r.started() || heads[r.lane] == r) && now.Sub(r.added) >= unleasedTime
+	for _, t := range s.tasks {
+		due := t.lease.expires.Sub(now) <= term/2
+		if t.lease.expires.IsZero() {
+			due = (t.started() || heads[t.lane] == t) && now.Sub(t.added) >= unleasedTime
 		}
 		if due {
-			renewals = append(renewals, renewal{r, r.lease})
+			renewals = append(renewals, renewal{t, t.lease})
 		}
 	}
 	return renewals
 }
 
-// headsLocked returns the record of each lane whose handler runs, or is the next to run.
-func (s *Scheduler) headsLocked() map[*lane]*record {
-	heads := make(map[*lane]*record)
-	for _, r := range s.records {
-		head := heads[r.lane]
-		ahead := head == nil || r.stage > head.stage || r.stage == head.stage && r.serial < head.serial
-		if ahead && r.stage != committing {
-			heads[r.lane] = r
+// headsLocked returns the task of each lane whose handler runs, or is the next to run.
+func (s *Scheduler) headsLocked() map[*lane]*task {
+	heads := make(map[*lane]*task)
+	for _, t := range s.tasks {
+		head := heads[t.lane]
+		ahead := head == nil || t.stage > head.stage || t.stage == head.stage && t.serial < head.serial
+		if ahead && t.stage != committing {
+			heads[t.lane] = t
 		}
 	}
 	return heads
@@ -121,15 +121,15 @@ func (s *Scheduler) leasedWait() time.Duration { return max(maxWait, 4*s.room().
 
 // trimLocked releases the messages that have waited too long behind others of their key. They would keep
 // the key's slot from other keys, and count as suspects after a crash.
-func (s *Scheduler) trimLocked(heads map[*lane]*record, now time.Time) {
+func (s *Scheduler) trimLocked(heads map[*lane]*task, now time.Time) {
 	leasedWait := s.leasedWait()
-	s.releaseWaitingLocked(func(r *record) bool {
-		waited, head := now.Sub(r.added), heads[r.lane]
-		if r == head || r.IsAlarm() || waited < maxWait || r.leased() && waited < leasedWait {
+	s.releaseWaitingLocked(func(t *task) bool {
+		waited, head := now.Sub(t.added), heads[t.lane]
+		if t == head || t.IsAlarm() || waited < maxWait || t.leased() && waited < leasedWait {
 			return false
 		}
-		if r.leased() { // the lane must not take the rows again at once
-			r.lane.run = max(r.lane.run, now.Sub(head.since))
+		if t.leased() { // the lane must not take the rows again at once
+			t.lane.run = max(t.lane.run, now.Sub(head.since))
 		}
 		return true
 	})
@@ -141,12 +141,12 @@ func (s *Scheduler) renew(renewals []renewal) {
 		var changes []store.Change
 		seen := make(map[string]bool) // two runs of an alarm can overlap
 		batch = slices.DeleteFunc(batch, func(n renewal) bool {
-			repeated := seen[n.record.ID]
-			seen[n.record.ID] = true
+			repeated := seen[n.task.ID]
+			seen[n.task.ID] = true
 			return repeated
 		})
 		for _, n := range batch {
-			row := store.Row{Message: n.record.Message, Crashes: n.record.origin.Crashes}
+			row := store.Row{Message: n.task.Message, Crashes: n.task.origin.Crashes}
 			row.Due, row.Attempts = n.lease.due, n.lease.attempts
 			changes = append(changes, s.leaseChange(row, max(row.Attempts, 1)))
 		}
@@ -160,7 +160,7 @@ func (s *Scheduler) renew(renewals []renewal) {
 }
 
 // renewed records the result of a batch. A row that is missing from it is locked, or has been consumed,
-// dropped or taken by another host. Its record ends unless the handler has started.
+// dropped or taken by another host. Its task ends unless the handler has started.
 func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time) {
 	leases := make(map[string]lease, len(rows))
 	for _, row := range rows {
@@ -168,21 +168,21 @@ func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost := make(map[*record]bool)
+	lost := make(map[*task]bool)
 	for _, n := range batch {
-		r := n.record
-		switch next, ok := leases[r.ID]; {
+		t := n.task
+		switch next, ok := leases[t.ID]; {
 		case ok:
-			r.lease = next
-			if r.lane == nil && s.returns[r.ID] == nil { // it was released while it had no lease to return
-				s.returnLocked(&ending{record: r})
+			t.lease = next
+			if t.lane == nil && s.returns[t.ID] == nil { // it was released while it had no lease to return
+				s.returnLocked(&ending{task: t})
 			}
-		case r.lease == n.lease: // otherwise the search has leased the row again
-			r.lease.expires = time.Now().Add(s.term() * 3 / 4) // another try comes before the lease ends
-			lost[r] = true
+		case t.lease == n.lease: // otherwise the search has leased the row again
+			t.lease.expires = time.Now().Add(s.term() * 3 / 4) // another try comes before the lease ends
+			lost[t] = true
 		}
 	}
 	if len(lost) > 0 {
-		s.releaseWaitingLocked(func(r *record) bool { return lost[r] })
+		s.releaseWaitingLocked(func(t *task) bool { return lost[t] })
 	}
 }

@@ -40,7 +40,7 @@ func (u unconfirmed) add(b *batch, now time.Time) {
 }
 
 // take returns the ending that undoes the expired lease of a row, or nil unless that lease is a recorded one.
-// The offer of an unchanged row keeps the record, because the statement may still take effect.
+// The offer of an unchanged row keeps the entry, because the statement may still take effect.
 func (u unconfirmed) take(header store.Row, now time.Time) *ending {
 	name := placeName(&header.Message)
 	l, found := u[name]
@@ -50,7 +50,7 @@ func (u unconfirmed) take(header store.Row, now time.Time) *ending {
 	}
 	delete(u, name)
 	expired := lease{due: header.Due, attempts: header.Attempts}
-	return &ending{record: &record{Message: header.Message, origin: l.origin, lease: expired, failures: l.origin.Attempts}}
+	return &ending{task: &task{Message: header.Message, origin: l.origin, lease: expired, failures: l.origin.Attempts}}
 }
 
 // prune forgets the leases whose rows have not been offered again.

@@ -28,7 +28,7 @@ func TestUnconfirmedUndoesOnlyItsOwnLease(t *testing.T) {
 		want   bool
 	}{
 		{"the lease has applied", func(*store.Row) {}, 0, true},
-		{"the record is too old", func(*store.Row) {}, unconfirmedMemory + time.Second, false},
+		{"the task is too old", func(*store.Row) {}, unconfirmedMemory + time.Second, false},
 		{"another row", func(h *store.Row) { h.ID = "other" }, 0, false},
 		{"a later attempt", func(h *store.Row) { h.Attempts++ }, 0, false},
 		{"the row has crashed a host since", func(h *store.Row) { h.Crashes++ }, 0, false},
@@ -59,6 +59,6 @@ func TestUnconfirmedIsBounded(t *testing.T) {
 	}
 	u.add(leaseBatch(rows...), time.Unix(1e9, 0))
 	if len(u) != maxUnconfirmed {
-		t.Errorf("got %d records, want %d", len(u), maxUnconfirmed)
+		t.Errorf("got %d tasks, want %d", len(u), maxUnconfirmed)
 	}
 }

@@ -1,0 +1,94 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// Seize acquires a key for an operator. It deactivates the key's holder, and keeps calls from starting
+// another, so a busy key cannot starve it. The caller passes the key's final state and metadata to release.
+//
+// The errors are those of [Table.Check], and that of ctx.
+func (t *Table) Seize(ctx context.Context, key string, hold func(state, meta string) Holder) (release func(state, meta string), err error) {
+	s := seizure{table: t, key: key}
+	var backoff flow.Backoff
+	for {
+		acquired, changed, err := s.try(hold)
+		switch {
+		case acquired:
+			return s.release, nil
+		case err == nil && backoff.Wait(ctx, flow.PollMax, changed):
+			continue
+		case err == nil:
+			err = fmt.Errorf("%w: the key's handler is still running, or the key is moving; nothing was changed", protocol.ContextError(ctx))
+		}
+		s.end()
+		return nil, err
+	}
+}
+
+// PreemptMoving cuts short the handler that delays the move of key from this host, if there is one, because
+// an operator is changing the key at its new owner.
+func (t *Table) PreemptMoving(key string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[key]; e != nil && e.held && !t.ownsLocked(key) {
+		t.deactivateLocked(e)
+		t.holders[e].Preempt()
+	}
+}
+
+// A seizure is one call of [Table.Seize].
+type seizure struct {
+	table    *Table
+	key      string
+	reserved bool // it has put its key in Table.seized
+}
+
+// try takes the next step: it reserves the key, deactivates its holder, or acquires it.
+func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, changed <-chan struct{}, err error) {
+	t := s.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !s.reserved && t.seized[s.key] {
+		return false, t.changed, nil
+	}
+	// Lift the reservation during the check, because it must block only other callers.
+	delete(t.seized, s.key)
+	ready, err := t.checkLocked(s.key)
+	s.reserved = true
+	t.seized[s.key] = true
+	if !ready {
+		return false, t.changed, err
+	}
+
+	e := t.entries[s.key]
+	if e != nil && e.held {
+		t.deactivateLocked(e)
+		t.holders[e].Preempt()
+		return false, t.changed, nil
+	}
+	if e == nil {
+		e = t.addLocked(s.key, "", t.now(), t.epoch.Alone)
+	}
+	t.holdLocked(e, hold(e.state, e.meta))
+	e.meta = ""
+	return true, nil, nil
+}
+
+func (s *seizure) release(state, meta string) {
+	s.table.Release(s.key, state, meta, 0)
+	s.end()
+}
+
+// end lifts the reservation. The calls that wait for the key notice that by polling.
+func (s *seizure) end() {
+	s.table.mu.Lock()
+	defer s.table.mu.Unlock()
+	if s.reserved {
+		delete(s.table.seized, s.key)
+	}
+}

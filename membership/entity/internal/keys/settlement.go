@@ -1,0 +1,154 @@
+package keys
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// A host lists up to maxBusy keys in Status.Busy, once they have been stopping for busyAfter.
+const (
+	maxBusy   = 1024
+	busyAfter = 100 * time.Millisecond
+)
+
+// A Settlement is one attempt to pass the ownership barrier.
+type Settlement struct {
+	Epoch
+
+	// OnlyBusy reports that an earlier attempt has settled all keys except busy ones.
+	OnlyBusy bool
+
+	generation uint64
+}
+
+// BeginSettlement starts an attempt if the host has gained keys, and is able to settle. Otherwise
+// it reports false, and the caller should try again once changed is closed.
+func (t *Table) BeginSettlement() (_ Settlement, due bool, changed <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// The receiver of a returning key may take it after it has answered the survey.
+	blocked := t.returningLocked() || t.failover.waiting() || !t.mode.maySettle()
+	s := Settlement{Epoch: t.epoch, OnlyBusy: t.barrier.busy != nil, generation: t.barrier.generation}
+	return s, t.awaitsKeysLocked() && !blocked, t.changed
+}
+
+// Settle completes an attempt whose survey found that no other host holds a key of this one,
+// except the busy ones. It reports whether all keys are now settled. It has no effect if the table
+// has changed in a way that invalidates the survey.
+func (t *Table) Settle(s Settlement, busy map[string]bool, onlyStores bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.barrier.generation != s.generation || t.failover.waiting() {
+		return false
+	}
+	defer t.notifyLocked()
+	if len(busy) > 0 {
+		t.barrier.busy = busy
+		return false
+	}
+	t.barrier.busy = nil
+	t.barrier.rings = []*hashring.Snapshot{s.Ring}
+	t.mode.settle(onlyStores)
+	if !s.Alone {
+		t.confirmLocked()
+	}
+	return true
+}
+
+// MayCreate reports whether no other host can hold the state of key in memory. If not, that may
+// change once changed is closed.
+func (t *Table) MayCreate(key string) (ok bool, changed <-chan struct{}) {
+	// Wait for the table to apply the current membership: the node may have just joined a cluster that
+	// has hosts in memory mode.
+	t.Current()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.mode.statesInMemory() || t.barrier.passed(key), t.changed
+}
+
+// Rollout reports whether other hosts may hold states in memory.
+func (t *Table) Rollout() protocol.Rollout {
+	t.Current()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return protocol.Rollout{Complete: !t.mode.statesInMemory(), Settled: !t.awaitsKeysLocked()}
+}
+
+// awaitsKeysLocked reports whether other hosts may hold keys that this one owns.
+func (t *Table) awaitsKeysLocked() bool {
+	return !t.barrier.settled() && t.mode.statesInMemory() && t.epoch.Ring.Has(t.config.Self)
+}
+
+// Status returns the host's reply to the node from, which settles or drains.
+func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status {
+	t.Current()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.barrier.noteDrain(from, req.Drained)
+	if req.Drained != "" {
+		t.drained.note(req, time.Now())
+		t.drained.prune(t.epoch.Placement, time.Now())
+	}
+	s := protocol.Status{
+		Placement:  t.epoch.ID,
+		Instance:   t.config.Instance.Name,
+		Generation: t.barrier.generation,
+		Lists:      req.List,
+		Sending:    t.sendingLocked(from),
+		Drained:    time.Now().Before(t.drained[req.About]),
+	}
+	if t.failover.waiting() {
+		// Answer on behalf of the silent member, for which the caller may not be waiting.
+		s.Holds, s.Sending = true, true
+		s.Silent = t.failover.remaining()
+		return s
+	}
+	t.mode.report(&s, req, heldKeys{t, from})
+	return s
+}
+
+// heldKeys describes the table's entries to the caller of a status. Table.mu must be held.
+type heldKeys struct {
+	table  *Table
+	caller string
+}
+
+// ofCaller returns the number of entries that the caller owns.
+func (h heldKeys) ofCaller() int { return h.table.held[h.caller] }
+
+// owners returns the other hosts that own an entry.
+func (h heldKeys) owners() (ids []string) {
+	for owner, n := range h.table.held {
+		if n > 0 && owner != h.table.config.Self && owner != "" {
+			ids = append(ids, owner)
+		}
+	}
+	return ids
+}
+
+// busy returns the caller's keys if a running handler delays every one of them.
+func (h heldKeys) busy() (keys [][]byte) {
+	t, n := h.table, h.ofCaller()
+	if n == 0 || n > min(maxBusy, len(t.leaving)) {
+		return nil
+	}
+	now := t.now()
+	for e, since := range t.leaving {
+		if now-since >= busyAfter && t.epoch.Owner(e.key) == h.caller {
+			keys = append(keys, []byte(e.key))
+		}
+	}
+	if len(keys) != n {
+		return nil
+	}
+	return keys
+}
+
+// DrainsKept returns the number of peers whose last drain the table remembers.
+func (t *Table) DrainsKept() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.barrier.drains)
+}

@@ -1,0 +1,114 @@
+package memory
+
+import (
+	"math"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// Detach removes the messages of one parcel, for another host. It takes one with an attempt in flight
+// only if the drain has waited for its handler's time limit. The attempt continues, so that the handler
+// is not canceled.
+func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var detached []*Delivery
+	size := 0
+	for _, d := range x.accepted {
+		if size >= protocol.ParcelBytes {
+			break
+		}
+		if d.IsAlarm() || d.Dropped || d.Progress.Outlasts(waited) {
+			continue
+		}
+		m := protocol.ParcelMessage{
+			ID: d.ID, Kind: d.Kind, Key: []byte(d.Key), Method: d.Method, Body: d.Body,
+			Age: time.Since(d.Created), Failures: d.Backoff.Failures,
+		}
+		if policy.Classify(d.Err) == policy.Postponed {
+			m.Wait = max(time.Until(d.DueAgain), 0)
+		}
+		// Skip a message that does not fit. One that fits no parcel must be delivered by this host.
+		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes {
+			continue
+		}
+		var ok bool
+		if m.Doubt, ok = d.Progress.Detach(); ok {
+			parcel = append(parcel, m)
+			detached = append(detached, d)
+			size += m.Size()
+		}
+	}
+	x.handOverLocked(detached)
+	return parcel
+}
+
+// handOverLocked ends the deliveries of messages that have been detached.
+func (x *Dispatcher) handOverLocked(detached []*Delivery) {
+	for _, d := range detached {
+		d.Dropped = true
+		d.HandedOver = true
+		x.handedOver++
+		delete(x.accepted, d.ID)
+	}
+	emptied := make(map[string]bool) // each queue is searched once
+	for _, d := range detached {
+		if !emptied[d.Receiver()] {
+			emptied[d.Receiver()] = true
+			for _, queued := range d.Pool.Take(d, func(other *Delivery) bool { return other.HandedOver }) {
+				x.removeLocked(queued)
+			}
+		}
+		switch {
+		case d.Timer != nil && d.Timer.Stop():
+			x.removeLocked(d)
+		case d.Cancel != nil && !d.Progress.Sending(): // it may wait for a host indefinitely
+			d.Cancel()
+		}
+	}
+}
+
+// Adopt queues the messages of another host's parcel, unless the outbox has no capacity for them.
+func (x *Dispatcher) Adopt(parcel []protocol.ParcelMessage) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.fitsLocked(len(parcel), true) {
+		return false
+	}
+	x.adoptLocked(parcel)
+	return true
+}
+
+// Reattach queues the messages of a parcel that no other host has taken.
+func (x *Dispatcher) Reattach(parcel []protocol.ParcelMessage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.adoptLocked(parcel)
+}
+
+// adoptLocked attempts each message at once, unless its handler has postponed it. If that fails, its backoff continues.
+func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
+	now := time.Now()
+	for _, m := range parcel {
+		if x.accepted[m.ID] != nil {
+			continue
+		}
+		d := &Delivery{
+			Message:  store.Message{ID: m.ID, Kind: m.Kind, Key: string(m.Key), Method: m.Method, Body: m.Body, Created: now.Add(-m.Age)},
+			Pool:     &x.messages,
+			Backoff:  policy.BackoffAfter(m.Failures, policy.FirstMessageDelay),
+			Progress: route.ResumeMessage(x.Routes.Router(m.Kind), m.Doubt),
+		}
+		if m.Wait <= 0 {
+			x.addLocked(d, math.MaxInt)
+			continue
+		}
+		d.Err = protocol.RetryAfter(m.Wait)
+		x.holdLocked(d, math.MaxInt)
+		x.backOffLocked(d, m.Wait)
+	}
+}

@@ -1,0 +1,331 @@
+package memory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// maxCascade limits the messages in memory, including those that messages and alarms have sent.
+const maxCascade = 1 << 18
+
+// Send queues the messages of a transaction, or returns ErrFull. A transaction that itself ends a
+// delivery gets a far higher limit, or a full outbox could never empty.
+func (x *Dispatcher) Send(messages []store.Message, fromDelivery bool) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.fitsLocked(len(messages), fromDelivery) {
+		return protocol.ErrFull
+	}
+	now := time.Now()
+	for _, m := range messages {
+		m.Created = now
+		x.addLocked(&Delivery{Message: m, Pool: &x.messages, Progress: new(route.Message)}, math.MaxInt)
+	}
+	return nil
+}
+
+// fitsLocked reports whether n further messages are within the usual limits, or the higher ones.
+func (x *Dispatcher) fitsLocked(n int, higher bool) bool {
+	maxCount, maxBytes := x.MaxQueue, policy.MaxPoolBytes
+	if higher {
+		maxCount, maxBytes = max(2*maxCount, maxCascade), 2*maxBytes
+	}
+	return x.messages.Shares.Total()+n <= maxCount && x.messages.Bytes < maxBytes
+}
+
+// Obstacle implements outbox.Outbox. A host in either mode accepts a message from memory.
+func (x *Dispatcher) Obstacle(store.Message) error { return nil }
+
+// Undelivered returns the number of messages that the outbox holds.
+func (x *Dispatcher) Undelivered() int {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.messages.Shares.Total() - x.handedOver
+}
+
+// Pending implements outbox.Outbox.
+func (x *Dispatcher) Pending(ctx context.Context, _ int, _ bool) ([]store.Row, error) {
+	running := x.askRunning(ctx)
+	rows := x.Schedule.Late(time.Now())
+	for i := range rows {
+		rows[i].Kind = x.Kind
+		rows[i] = running.apply(rows[i])
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, d := range x.accepted {
+		if !d.IsAlarm() && !d.Dropped {
+			rows = append(rows, running.apply(d.row()))
+		}
+	}
+	return rows, nil
+}
+
+// row describes a message as a store would.
+func (d *Delivery) row() store.Row {
+	outcome := policy.Classify(d.Err)
+	r := store.Row{Message: d.Message, Status: delivery.StatusOf(d.Parked, outcome == policy.Postponed, d.Backoff.Failures)}
+	r.Attempts, r.Due = d.Backoff.Failures, cmp.Or(d.DueAgain, d.Created)
+	if outcome == policy.Blocked && !d.Parked {
+		r.Status = store.StatusBlocked
+	}
+	return r
+}
+
+// SavedErrors implements outbox.Outbox.
+func (x *Dispatcher) SavedErrors(context.Context, []store.Row) map[string]store.LastError { return nil }
+
+// Retry implements outbox.Outbox.
+func (x *Dispatcher) Retry(_ context.Context, id string, _ bool) (bool, error) {
+	return x.retryMessage(id) || x.Schedule.Retry(id), nil
+}
+
+// Drop implements outbox.Outbox.
+func (x *Dispatcher) Drop(_ context.Context, id string, _ bool) (bool, error) {
+	return x.dropMessage(id) || x.Schedule.Drop(id), nil
+}
+
+func (x *Dispatcher) retryMessage(id string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	d := x.messageLocked(id)
+	if d == nil {
+		return false
+	}
+	x.retryLocked(d)
+	return true
+}
+
+// EndBackoffs ends the backoff of every message that is not parked, for a drain.
+func (x *Dispatcher) EndBackoffs() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, d := range x.accepted {
+		if !d.IsAlarm() && !d.Dropped && !d.Parked {
+			x.retryLocked(d)
+		}
+	}
+}
+
+func (x *Dispatcher) retryLocked(d *Delivery) {
+	d.Backoff.Restart()
+	d.DueAgain = time.Time{}
+	if d.Parked {
+		d.Parked = false
+		d.Backoff.Failures = 0
+	}
+	if d.Timer != nil && d.Timer.Stop() {
+		x.startLocked(d.Pool.Push(d))
+	}
+}
+
+func (x *Dispatcher) dropMessage(id string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	d := x.messageLocked(id)
+	if d == nil {
+		return false
+	}
+	x.dropLocked(d)
+	return true
+}
+
+func (x *Dispatcher) dropLocked(d *Delivery) {
+	d.Dropped = true
+	d.Progress.Close()
+	inBackoff := d.Timer != nil && d.Timer.Stop()
+	queued := d.Pool.Take(d, func(other *Delivery) bool { return other == d }) != nil
+	if inBackoff || queued {
+		x.removeLocked(d)
+	} else if d.Cancel != nil {
+		d.Cancel() // the attempt or the timer that is running removes it
+	}
+}
+
+// messageLocked returns the undelivered message with the given ID, or nil.
+func (x *Dispatcher) messageLocked(id string) *Delivery {
+	if d := x.accepted[id]; d != nil && !d.IsAlarm() && !d.Dropped {
+		return d
+	}
+	return nil
+}
+
+// AwaitReturns implements outbox.Outbox.
+func (x *Dispatcher) AwaitReturns(context.Context) {}
+
+// Measure returns the backlog.
+func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
+	running := x.askRunning(x.Life)
+	now := time.Now()
+	add := func(r store.Row) {
+		switch r = running.apply(r); r.Status {
+		case store.StatusWaiting: // it may have been refused many times
+			r.Due = r.Created
+		case store.StatusRunning: // as with a lease
+			r.Due = now
+			r.Attempts++
+		}
+		switch {
+		case r.Status == store.StatusParked:
+			b.Parked++
+		case r.IsAlarm():
+			b.LateAlarms++
+			b.OldestAlarm = max(b.OldestAlarm, r.Age(now))
+		default:
+			b.Messages++
+			b.OldestMessage = max(b.OldestMessage, r.Age(now))
+		}
+	}
+	for _, alarm := range x.Schedule.Late(now) {
+		alarm.Kind = x.Kind
+		add(alarm)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, d := range x.accepted {
+		if !d.IsAlarm() {
+			add(d.row())
+		}
+	}
+	return b, nil
+}
+
+// deliverMessage runs a message at its key's owner.
+func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
+	ctx, inv, err := delivery.InvocationOf(ctx, &d.Message, protocol.Invocation{Retries: d.Attempts - 1, Ticket: d.ticket})
+	if err != nil {
+		return err
+	}
+	return x.Routes.Method(d.Kind, d.Method).Deliver(ctx, d.Key, inv, d.Progress)
+}
+
+// messageFailed repeats a message after its backoff, unless that could make it take effect twice.
+func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
+	x.mu.Lock()
+	if d.HandedOver { // its failures are for the next host to report
+		err = nil
+	}
+	x.finishLocked(d, took, err)
+	ended := d.Dropped || x.Life.Err() != nil
+	// Messages that cannot send theirs because they fill the outbox would otherwise block it permanently.
+	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
+	lost := blocking || d.Progress.Lost()
+	wasParked := d.Parked
+	if ended || lost {
+		d.Progress.Close()
+		x.removeLocked(d)
+	} else {
+		x.postponeLocked(d)
+	}
+	attempt := d.Message // the next one may start at any time
+	parked, row := d.Parked && !wasParked, d.Message
+	row.Attempts = d.Backoff.Failures
+	x.mu.Unlock()
+
+	switch {
+	case ended:
+	case lost:
+		x.Log.Warn("entity message may be lost", "to", d.Kind, "key", d.Key, "method", d.Method, "err", err)
+	case parked:
+		x.LogParked(&row, "")
+	default:
+		x.LogFailure(&attempt, err)
+	}
+}
+
+// postponeLocked counts the failure of a message, if it is one, and parks it or starts its backoff.
+func (x *Dispatcher) postponeLocked(d *Delivery) {
+	var delay time.Duration
+	if protocol.IsRefusal(d.Err) {
+		delay = policy.PausedDelay(time.Since(d.Created))
+	} else {
+		delay = d.Backoff.Next(d.Err, policy.FirstMessageDelay)
+	}
+	maxAttempts := x.MaxAttempts
+	if d.Kind != x.Kind { // only the receiver knows its limit
+		maxAttempts = 0
+	}
+	d.Parked = policy.Parks(d.Err, d.Backoff.Failures, maxAttempts)
+	if !d.Parked {
+		x.backOffLocked(d, delay)
+		return
+	}
+	// Its receiver refuses it again then. A longer timer would keep a closed host in memory.
+	x.backOffLocked(d, time.Hour)
+	d.DueAgain = time.Time{} // a host that adopts it attempts it at once, and so finds it parked
+}
+
+// backOffLocked queues a message again after a delay.
+func (x *Dispatcher) backOffLocked(d *Delivery, delay time.Duration) {
+	d.DueAgain = time.Now().Add(delay)
+	d.Timer = time.AfterFunc(delay, func() { x.requeue(d) })
+}
+
+// requeue ends the backoff of a message.
+func (x *Dispatcher) requeue(d *Delivery) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if d.Dropped {
+		x.removeLocked(d)
+		return
+	}
+	x.startLocked(d.Pool.Push(d))
+}
+
+// RetryFailed implements outbox.Outbox.
+func (x *Dispatcher) RetryFailed(context.Context, bool) (int, error) {
+	n := x.Schedule.RetryFailed()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, d := range x.accepted {
+		if !d.IsAlarm() && !d.Dropped && !d.mayBeRunning() && policy.InRetryAll(d.row(), time.Now()) {
+			x.retryLocked(d)
+			n++
+		}
+	}
+	return n, nil
+}
+
+// DropMessages implements outbox.Outbox.
+func (x *Dispatcher) DropMessages(_ context.Context, kind, key string, _ bool) (n int, _ error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	match := func(d *Delivery) bool { return d.Kind == kind && d.Key == key && !d.IsAlarm() && !d.Dropped }
+	for _, d := range x.messages.TakeAll(match) { // at once, because each drop below searches the queue
+		d.Progress.Close()
+		x.removeLocked(d)
+		n++
+	}
+	for _, d := range x.accepted {
+		if match(d) {
+			x.dropLocked(d)
+			n++
+		}
+	}
+	return n, nil
+}
+
+// Dropped implements outbox.Outbox. Drop has already canceled the message's call.
+func (x *Dispatcher) Dropped(string) {}
+
+// ForgetErrors implements outbox.Outbox.
+func (x *Dispatcher) ForgetErrors(_ context.Context, key string) error {
+	x.ForgetFailures(key)
+	return nil
+}
+
+// Holds reports whether the outbox has the message with the given ID.
+func (x *Dispatcher) Holds(id string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.messageLocked(id) != nil
+}

@@ -1,0 +1,48 @@
+package sqlbase
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+// Applies reports whether the conditions of c hold for a row.
+func Applies(c entity.QueueChange, row *entity.Message) bool {
+	return row.Attempts == c.OldAttempts && (c.OldDue.IsZero() || c.OldDue.Equal(row.Due))
+}
+
+// ClaimDelay returns the time by which a claim postpones a row that has had the given attempts.
+func ClaimDelay(attempts int) time.Duration {
+	return min(time.Second<<min(max(attempts, 0), 12), MaxBackoff)
+}
+
+// Claim implements the method of [entity.TxStore] with the leases of s. It writes only if a row is due.
+func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]entity.Message, error) {
+	// Rows that another transaction has locked stay at the head of the queue, and must not hide the others.
+	tried := make(map[string]bool)
+	for {
+		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: min(limit, math.MaxInt/2) + len(tried)})
+		if err != nil {
+			return nil, err
+		}
+		rows = slices.DeleteFunc(rows, func(e entity.QueueEntry) bool { return tried[e.ID] })
+		var changes []entity.QueueChange
+		for _, e := range Prefix(rows, limit, PageBytes, func(e entity.QueueEntry) int { return e.Size }) {
+			tried[e.ID] = true
+			changes = append(changes, entity.QueueChange{
+				ID: e.ID, OldDue: e.Due, OldAttempts: e.Attempts,
+				Delay: ClaimDelay(e.Attempts), Attempts: e.Attempts + 1, WithBody: true,
+			})
+		}
+		if len(changes) == 0 {
+			return nil, nil
+		}
+		claimed, err := s.Reschedule(ctx, changes)
+		if err != nil || len(claimed) > 0 || len(tried) >= MaxCount {
+			return claimed, err
+		}
+	}
+}
