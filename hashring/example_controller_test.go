@@ -9,8 +9,10 @@ import (
 )
 
 // control runs a plan to its end, and returns the last step. The function execute performs
-// one action on a node.
-func control(planner hashring.Planner, table hashring.Assignment, execute func(hashring.Action) error) (hashring.Step, error) {
+// one action on a node, and sleep waits before a retry.
+func control(planner hashring.Planner, table hashring.Assignment,
+	sleep func(time.Duration), execute func(hashring.Action) error,
+) (hashring.Step, error) {
 	for {
 		step, err := planner.Next(table)
 		if err != nil {
@@ -42,7 +44,7 @@ func control(planner hashring.Planner, table hashring.Assignment, execute func(h
 		if !retry {
 			return step, nil
 		}
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 	}
 }
 
@@ -55,7 +57,7 @@ func ExamplePlanner() {
 		{Holders: []string{"c", "a"}},
 	}}
 	planner := hashring.Planner{Nodes: hashring.NodesOf("a", "b", "c", "d"), Draining: []string{"a"}, MaxCopies: 1}
-	step, err := control(planner, table, func(a hashring.Action) error {
+	step, err := control(planner, table, time.Sleep, func(a hashring.Action) error {
 		fmt.Println(a.Kind, "partition", a.Partition, "on", a.Node)
 		return nil
 	})

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -101,24 +100,23 @@ func TestDocumentedControllerRepairsAfterAnOutage(t *testing.T) {
 		"the substitute fails":  {Nodes: nodes, Dead: []string{"n2"}, Away: []string{"n4"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				table := testenv.Must(hashring.NewPartitionTable(nodes[:3], 24, 3)).Assignment()
-				listening := time.Now().Add(25 * time.Second)
-				step, err := control(planner, table, func(a hashring.Action) error {
-					if a.Node == "n3" && a.Kind == hashring.ActionCopy && time.Now().Before(listening) {
-						return errors.New("connection refused")
-					}
-					return nil
-				})
-				if err != nil {
-					t.Fatal(err)
+			table := testenv.Must(hashring.NewPartitionTable(nodes[:3], 24, 3)).Assignment()
+			outage := 25 * time.Second
+			sleep := func(d time.Duration) { outage -= d }
+			step, err := control(planner, table, sleep, func(a hashring.Action) error {
+				if a.Node == "n3" && a.Kind == hashring.ActionCopy && outage > 0 {
+					return errors.New("connection refused")
 				}
-				for p, state := range step.Assignments[0].Partitions {
-					if len(state.Holders) != 3 {
-						t.Errorf("partition %d ends on %v, want 3 replicas", p, state.Holders)
-					}
-				}
+				return nil
 			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for p, state := range step.Assignments[0].Partitions {
+				if len(state.Holders) != 3 {
+					t.Errorf("partition %d ends on %v, want 3 replicas", p, state.Holders)
+				}
+			}
 		})
 	}
 }
