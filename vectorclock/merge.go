@@ -123,10 +123,11 @@ func (c *Clock) mergeOther(o *Clock) (changed bool) {
 	return true
 }
 
-// behind reports whether o has an actor that c lacks, or a greater entry.
+// behind reports whether o has an actor that c lacks, or a greater entry. The clocks must
+// have different actors.
 func (c *Clock) behind(o *Clock) bool {
 	names := c.actors().names
-	if o.Len() > len(names) {
+	if o.Len() >= len(names) {
 		return true
 	}
 	if o.Len() == len(names)-1 {
