@@ -15,6 +15,12 @@ var floors = []floor{
 	{"ring", "add one node of 1000", 30},
 	{"ring", "owner, 10,000 nodes, over the lower bound", 3.6},
 
+	{"clock", "clone and merge, half new, 3 entries", 0.45},
+	{"clock", "clone and merge, half new, 10 entries", 0.7},
+	{"clock", "build by adding actors, 3 entries", 0.35},
+	{"clock", "increment own actor, 10 entries", 1.8},
+	{"clock", "increment own actor, 100 entries", 2.3},
+
 	{"transport", "local call", 3.2},
 	{"transport", "calls, 64 outstanding", 1.1},
 	{"transport", "calls, 1024 outstanding", 1.6},

@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"math"
 	"strings"
 )
 
@@ -65,7 +66,7 @@ func (t Target) floor(limit float64) Target {
 	case limit != 0:
 		t.limit = limit
 	case t.varies && t.atLeast:
-		t.limit /= slack
+		t.limit = math.Round(100*t.limit/slack) / 100
 	case t.varies:
 		t.limit *= slack
 	}
