@@ -226,8 +226,8 @@ func (o Operator) Entities(ctx context.Context) ([]EntityStats, error) {
 	return genserver.Call[[]EntityStats](ctx, o.Kernel, o.ref(), cmdEntities, struct{}{})
 }
 
-// ReportUnhosted replaces the part of [Cluster.Unhosted] that the host of a kind has measured. Package
-// membership/entity calls it, so programs do not need to. The caller must not modify queues afterward.
+// ReportUnhosted replaces the part of [Cluster.Unhosted] that the host of a kind has measured. Packages
+// entity and service call it, so programs do not need to. The caller must not modify queues afterward.
 func (c *Cluster) ReportUnhosted(kind string, queues []EntityStats) {
 	c.entities.SetUnhosted(kind, queues)
 }
@@ -285,7 +285,7 @@ func (m MemberEntities) Drain() (state DrainState, kinds []string) {
 }
 
 // Census returns the entity statistics of the whole cluster, sorted by member. It lists the members
-// that host entities, the running members that did not reply, and the hosts that are down. The
+// that host entities or measure queues, the running members that did not reply, and the hosts that are down. The
 // remote node asks every running member; if its release is too old for that, the client does.
 func (o Operator) Census(ctx context.Context) ([]MemberEntities, error) {
 	s, err := o.State(ctx)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 const (
@@ -148,7 +149,10 @@ func listQueue(admin entity.Admin, kind string) queue {
 	defer cancel()
 	pending, err := admin.Pending(ctx, kind, queueRows)
 	q := queue{Kind: kind, Time: time.Now(), Rows: []queueRow{}, More: len(pending) == queueRows}
-	if err != nil {
+	switch {
+	case errors.Is(err, transport.ErrNoServer): // a replica without kinds has only counted the rows
+		q.Error = "no host is running that could list the rows: run clusterluck entity queue " + safeLine(kind)
+	case err != nil:
 		q.Error = safeLine(err.Error())
 	}
 	for _, p := range pending {

@@ -187,6 +187,9 @@ func (s *service) startReplica(ctx context.Context) error {
 	if r.dialBack != nil {
 		r.beating.Go(func() { r.dialBack.run(beats) })
 	}
+	if !s.Node.Client && len(s.Kinds) == 0 {
+		r.beating.Go(func() { r.watchQueues(beats) })
+	}
 	if s.Node.Client {
 		first, cancel := context.WithTimeout(ctx, beatInterval)
 		defer cancel()

@@ -21,8 +21,8 @@ type MemberStats[S any] struct {
 // A StatsFunc requests the statistics of a connected member.
 type StatsFunc[S any] func(ctx context.Context, id string) (MemberStats[S], error)
 
-// Collect returns the statistics of the members that host entities, and an error text for each
-// running member that did not reply and each host that is down.
+// Collect returns the statistics of the members that host entities or measure queues, and an error
+// text for each running member that did not reply and each host that is down.
 func Collect[S any](ctx context.Context, p Peers, stats StatsFunc[S]) ([]MemberStats[S], error) {
 	members, err := p.Members(ctx)
 	if err != nil {
@@ -36,7 +36,7 @@ func Collect[S any](ctx context.Context, p Peers, stats StatsFunc[S]) ([]MemberS
 		wg.Go(func() { all[i] = collectOne(ctx, p, m, stats) })
 	}
 	wg.Wait()
-	return filter(all, func(s MemberStats[S]) bool { return len(s.Kinds) > 0 || s.Error != "" }), nil
+	return filter(all, func(s MemberStats[S]) bool { return len(s.Kinds) > 0 || len(s.Unhosted) > 0 || s.Error != "" }), nil
 }
 
 func collectOne[S any](ctx context.Context, p Peers, m Member, stats StatsFunc[S]) MemberStats[S] {
@@ -52,6 +52,9 @@ func collectOne[S any](ctx context.Context, p Peers, m Member, stats StatsFunc[S
 	if err != nil {
 		s.Error = fmt.Sprint("it did not reply: ", errors.Unwrap(err))
 		return s
+	}
+	if reply.Kinds == nil {
+		reply.Kinds = s.Kinds
 	}
 	return reply
 }
