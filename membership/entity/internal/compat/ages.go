@@ -92,7 +92,7 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 			continue
 		}
 
-		// There are too many rows to read past them, so those that run next must tell.
+		// There are too many rows to read past them, so estimate the ages from the rows that run next.
 		message, alarm, err = queue.UpcomingAges(ctx, l, kind)
 		if err == nil && !messageKnown {
 			b.OldestMessage = min(b.OldestMessage, message)

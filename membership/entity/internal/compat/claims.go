@@ -20,9 +20,9 @@ const (
 	maxRoundTrip = 100 * time.Millisecond
 )
 
-// claims is the queue.Adapter and the queue.Finder of a store that has only entity.TxStore.Claim. That store decides which rows the host
-// gets, including those of other hosts' keys, and doubles a row's delay with every claim. A claim can be
-// neither renewed nor returned.
+// claims is the queue.Adapter and the queue.Finder of a store that has only entity.TxStore.Claim. That
+// store decides which rows the host gets, including those of other hosts' keys, and doubles a row's delay
+// with every claim. A claim can be neither renewed nor returned.
 type claims struct {
 	adapter
 	pace queue.Pace

@@ -13,5 +13,7 @@
 // the store behind a wrapper, editor.go stands in for an entity.QueueEditor, and copystatus.go copies the columns that
 // an entity.BulkStore omits.
 //
+// Package store defines marks, and package queue defines headers and the floor.
+//
 // No lock is held during a call to the store.
 package compat

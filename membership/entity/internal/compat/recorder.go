@@ -124,6 +124,8 @@ func (r *recorder) MaintainErrors(ctx context.Context, report func(error)) {
 	}
 }
 
+// SaveErrors implements queue.ErrorLog. A row can be retried and parked again during the write. Its newer
+// error must still be saved, so only the unchanged entries are removed from r.unsaved afterward.
 func (r *recorder) SaveErrors(ctx context.Context) error {
 	notes := r.notes()
 	if len(notes) == 0 {
@@ -139,6 +141,8 @@ func (r *recorder) SaveErrors(ctx context.Context) error {
 	return nil
 }
 
+// pruneIfOutdated prunes the log if the parked rows may have changed. It clears the flag first. In the
+// other order, it would lose a change that NoteParked reports during the pruning.
 func (r *recorder) pruneIfOutdated(ctx context.Context) error {
 	if !r.outdated.Swap(false) {
 		return nil

@@ -100,7 +100,9 @@ func (s *sweep) readAgain() {
 	}
 }
 
-// offer gives each key at most one turn, and counts the rows that it has passed on.
+// offer offers the kept rows key by key, in round-robin order, and counts those that the host has taken or
+// ignored. A key that is full moves to the back, so its backlog delays no other key. If the host is full,
+// the key stays in front, and gets the next free slot.
 func (s *sweep) offer(d queue.Demand) (taken int, contended bool) {
 	for range len(s.turns) {
 		if taken >= d.Limit {
@@ -178,6 +180,9 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	return nil
 }
 
+// newPass starts at the floor, or earlier if a key needs the rows that keep has left in the store. Those
+// can lie below the floor, where they would wait for the next pass without one. If such a key still has
+// headers, the pass asks the store to skip it instead.
 func (s *sweep) newPass() *pass {
 	p := &pass{began: time.Now(), floor: s.From(), resumed: make(map[string]bool), unused: make(map[string]int)}
 	p.Query = store.QueueQuery{Kinds: []string{s.kind}, From: p.floor, Within: policy.Lookahead}
@@ -238,7 +243,9 @@ func (s *sweep) keep(row store.Row) bool {
 	return true
 }
 
-// skip counts rows of a key that the sweep has no use for.
+// skip counts rows of a key that the sweep does not keep. After skipAfter of them, it asks the store to
+// omit the key. The pass would otherwise page through the key's whole backlog before it reached any later
+// row.
 func (p *pass) skip(key string, rows int) {
 	if len(p.unused) >= maxHeaders { // these keys have few rows each
 		clear(p.unused)

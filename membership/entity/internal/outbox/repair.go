@@ -19,8 +19,8 @@ func (o *InStore) listedKinds(reader bool) []string {
 	return kinds
 }
 
-// lists reports whether this host may change a row. Scripts for earlier releases name the sender's kind
-// for any row that has no host.
+// lists reports whether this host may change a row for an operator. That includes the rows of kinds without
+// a host, because scripts for earlier releases address those through the sender's kind.
 func (o *InStore) lists(ctx context.Context, id string, reader bool) (bool, error) {
 	// The set is revised only every few seconds.
 	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.checkHost(kind) == nil })

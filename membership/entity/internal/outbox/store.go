@@ -96,7 +96,7 @@ func (o *InStore) measure() (store.Backlog, error) {
 	defer cancel()
 	b, err := o.queue.Measure(ctx)
 	if err != nil {
-		o.router.Cluster().ReportUnhosted(o.Kind, nil) // the last counts would pass for current ones
+		o.router.Cluster().ReportUnhosted(o.Kind, nil) // the last counts would be mistaken for current ones
 		return b, err
 	}
 	o.AddWaits(&b)

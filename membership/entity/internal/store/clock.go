@@ -91,6 +91,11 @@ func (c *Clock) read(ctx context.Context, q Queue) error {
 	return nil
 }
 
+// apply updates the offset from a sample, unless the difference may be noise.
+//
+// If the store's clock is behind, the row of an alarm has the alarm's time plus the offset. To lease the
+// row without a read, the host computes that sum again as the expected Due. If the offset varied with each
+// measurement, the two would differ, and the alarm would have to wait for a read of the queue.
 func (c *Clock) apply(s sample) {
 	offset := s.now.Sub(s.began.Add(s.ended.Sub(s.began) / 2))
 	threshold := clockTolerance
@@ -100,7 +105,6 @@ func (c *Clock) apply(s sample) {
 	if offset.Abs() < threshold {
 		offset = 0
 	}
-	// An alarm is leased by its stored time, which noise must not change after it was written.
 	if (offset - c.Offset()).Abs() > clockNoise {
 		c.offset.Store(int64(offset.Round(time.Millisecond)))
 	}

@@ -46,7 +46,8 @@ func newFence() *Fence { return &Fence{doubts: make(chan struct{}, 1)} }
 // equal id unless that is empty.
 func (f *Fence) WatchID(identity Backend, id string) { f.identity, f.id = identity, id }
 
-// WatchReconnects makes a successful write raise a doubt if the result of count has changed.
+// WatchReconnects makes a successful write call [Fence.Doubt] if the result of count has changed, because a
+// new connection may lead to another database.
 func (f *Fence) WatchReconnects(count func() uint64) {
 	f.reconnects = count
 	f.reconnectsSeen.Store(count())
@@ -73,7 +74,11 @@ func load(p *atomic.Pointer[error]) error {
 // SetSplit fences the host because other hosts use another store, or undoes that if err is nil.
 func (f *Fence) SetSplit(err error) { f.set(&f.split, err) }
 
-// set stores a reason before it begins a generation, so that no read of that generation passes the fence.
+// set records a reason to fence the host, or clears it if err is nil.
+//
+// It stores the reason before it increments the generation. In the other order, an entity could see the new
+// generation, pass the fence, and load its state from the wrong database. That state would still count as
+// current after the fence is lifted.
 func (f *Fence) set(reason *atomic.Pointer[error], err error) {
 	reason.Store(&err)
 	if err != nil {
@@ -114,15 +119,19 @@ func (f *Fence) Check(ctx context.Context, identity Backend) bool {
 	return true
 }
 
-// beginWrite returns a channel that is closed once a recent check has ended, or nil if there are no
-// checks. The check runs beside the write, so that it adds no round trip, and an idle host makes none.
+// beginWrite starts a check of the store's ID, unless one began within checkInterval. It returns a channel
+// that is closed when that check ends. The check runs concurrently with the write, so it adds no round
+// trip, and an idle host makes none.
+//
+// It returns nil if the host makes no checks, or if an older check is still in flight. With a slow store,
+// every write would otherwise wait, and the checks would pile up.
 func (f *Fence) beginWrite() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.identity == nil || time.Since(f.begun) < checkInterval {
 		return f.done
 	}
-	if f.done != nil && !closed(f.done) { // a slow store must not hold up every write, or collect reads
+	if f.done != nil && !closed(f.done) {
 		return nil
 	}
 	done := make(chan struct{})
@@ -135,6 +144,10 @@ func (f *Fence) beginWrite() <-chan struct{} {
 }
 
 // endWrite follows a successful write. It waits briefly for the result of beginWrite, and returns [Fence.Err].
+//
+// Suppose that entity.CopyStore has sealed the store while this host was idle. The seal is only a record,
+// so the host's next write succeeds, but the copy lacks it. The check that accompanies the write finds the
+// seal, and the caller gets an error instead of an acknowledgment.
 func (f *Fence) endWrite(checked <-chan struct{}) error {
 	if f.reconnects != nil {
 		if n := f.reconnects(); f.reconnectsSeen.Swap(n) != n {

@@ -28,8 +28,8 @@ const (
 	reminderInterval = 24 * time.Hour
 )
 
-// A Format tells a host what it may write. The old format has only data that hosts up to commit 1885cef
-// understand. Hosts always read both, so they need not learn of an upgrade at the same time.
+// A Format tells a host what it may write. Format 1, the old one, has only data that the releases before
+// format 2 understand. Hosts always read both, so they need not learn of an upgrade at the same time.
 //
 // A Format is safe for concurrent use.
 type Format struct {

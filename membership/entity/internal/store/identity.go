@@ -39,6 +39,9 @@ var errSealed = fmt.Errorf("%w: the Store is sealed, because entity.CopyStore ha
 
 // Identify returns the random ID of a store, which it creates with the current [Format] if the store has none.
 // Its error is that of [ID.Usable], or wraps ErrStore.
+//
+// Several hosts can start on an empty store at once, each with its own random ID. The write is conditional,
+// so one succeeds. The others get a conflict, and read the winner's ID.
 func Identify(ctx context.Context, b Backend) (string, error) {
 	limit := 4 * TimeoutOf(b) // for two reads and two writes
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -51,7 +54,7 @@ func Identify(ctx context.Context, b Backend) (string, error) {
 		switch {
 		case err == nil:
 			return id.Name, id.Usable()
-		case !errors.Is(err, protocol.ErrConflict): // after a conflict, another host has created it
+		case !errors.Is(err, protocol.ErrConflict):
 			return "", fmt.Errorf("%w: cannot read or create the ID of the Store: %w", protocol.ErrStore, err)
 		}
 	}
@@ -122,7 +125,9 @@ func (id ID) EndCopy(ctx context.Context, b Backend) error {
 	return err
 }
 
-// create writes the format first, so that a crash cannot leave a new store in the old one.
+// create gives a new store its format and its ID, in that order. A store with an ID and no format record
+// has the old format. In the other order, a crash between the writes would leave a new store in that
+// format.
 func (id ID) create(ctx context.Context, b Backend) (ID, error) {
 	if err := writeFormat(ctx, b, currentFormat); err != nil {
 		return ID{}, err

@@ -61,8 +61,12 @@ func Encode(c Change) Change {
 	return c
 }
 
-// Decode returns r with the status and the crashes that count. Those are the stored ones, unless a writer
+// Decode returns r with its effective status and crashes. Those are the stored ones, unless a writer
 // that does not know their columns has changed the row.
+//
+// Suppose that this host has parked a row, and a host of an earlier release retries it. That changes Due,
+// but the status column still says "parked". The status is therefore stored with the Due to which it
+// applies. If the two differ, the mark and the attempts decide.
 func Decode(r Row) Row {
 	if !r.StatusDue.IsZero() && r.StatusDue.Equal(r.Due) {
 		return r

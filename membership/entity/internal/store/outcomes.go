@@ -71,7 +71,8 @@ func (o *Outcomes) CountProbeFailure(err error) {
 	o.streaks.end(allActivities)
 }
 
-// sent records the start of an operation.
+// sent records the start of an operation. Only the first one since the last reply starts the timer. If each
+// restarted it, a busy host would never find a silent store overdue.
 func (o *Outcomes) sent() {
 	if o.awaiting.CompareAndSwap(false, true) {
 		o.overdue.Reset(overdueAfter)
@@ -105,8 +106,10 @@ func (o *Outcomes) fail(err error) {
 	o.suspect()
 }
 
+// count records a failure. It stores the error first: Failures takes no lock, and would otherwise
+// dereference nil after seeing the first count.
 func (o *Outcomes) count(err error) {
-	o.lastFailure.Store(&err) // before the count, which Failures reads first
+	o.lastFailure.Store(&err)
 	o.failures.Add(1)
 }
 

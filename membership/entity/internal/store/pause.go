@@ -46,6 +46,9 @@ func ReadPause(ctx context.Context, b Backend, kind string) (Pause, error) {
 
 // TouchPause changes the version of a kind's pause, and keeps the decision. It reports whether the kind is
 // paused, and then writes nothing, because the resumption will.
+//
+// The write is conditional, so it cannot undo a pause that an operator sets after the read. A conflict
+// needs no retry, because the other write has changed the version too.
 func TouchPause(ctx context.Context, b Backend, kind string) (paused bool, _ error) {
 	limit := 2 * TimeoutOf(b) // for a read and a write
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -55,7 +58,7 @@ func TouchPause(ctx context.Context, b Backend, kind string) (paused bool, _ err
 	if err == nil && !paused {
 		_, err = b.Commit(ctx, Commit{Key: pausePrefix + kind, Old: r.Version, State: r.State})
 	}
-	if err != nil && !errors.Is(err, protocol.ErrConflict) { // after a conflict, another write has changed the version
+	if err != nil && !errors.Is(err, protocol.ErrConflict) {
 		return false, fmt.Errorf("%w: %v", protocol.ErrStore, describe(ctx, err, limit))
 	}
 	return paused, nil

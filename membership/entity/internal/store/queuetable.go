@@ -39,7 +39,7 @@ type QueueTable interface {
 
 	// Measure examines the first [MaxCount] messages, and as many alarms, whose Created has come, in that
 	// order. It counts the [Parked] ones only as such. The ages are the greatest of [Row.Age]. For a row
-	// whose stored status does not count, it may assume StatusRunning.
+	// whose stored status is outdated, it may assume StatusRunning.
 	Measure(ctx context.Context, kind string) (Backlog, error)
 }
 

@@ -135,6 +135,10 @@ func (r *Requests) Write(ctx context.Context, kind, key string, rows []Request) 
 
 // Erase reduces each result of a key that exceeds a length to its tag, even in an expired row. It works in
 // batches, and is safe to repeat after an error.
+//
+// The key can commit between the read of a batch and its erasure. A row that this commit adds may lie in
+// the same range of names, and must keep its result. So the erasure covers only the commits up to the
+// latest one that the read has seen.
 func (r *Requests) Erase(ctx context.Context, kind, key string, maxResult int) error {
 	for cursor := []byte(nil); ; {
 		rows, next, err := r.Heads(ctx, kind, key, cursor, maxResult+1)

@@ -13,9 +13,13 @@ import (
 // kind's pause in which that store's messages were first imported.
 const restoredPrefix = "restored/"
 
-// BeginRestore precedes an import of a kind's messages from the store with the given ID. It reports false if the
-// kind has been resumed since an earlier one, whose messages would take effect again. It fails unless the kind is
-// paused.
+// BeginRestore precedes an import of a kind's messages from the store with the given ID, and reports
+// whether the import is safe. It fails unless the kind is paused.
+//
+// Suppose that an operator imports messages, resumes the kind, and later repeats the import. The rows of
+// the delivered messages are gone, so they would be added again, and take effect twice. The first import
+// therefore records the version of the pause. A later or concurrent one cannot overwrite that record, and
+// is safe only while the pause still has that version.
 func BeginRestore(ctx context.Context, b Backend, kind, source string) (undelivered bool, _ error) {
 	pause, err := b.Fetch(ctx, pausePrefix+kind)
 	if err != nil {

@@ -61,7 +61,7 @@ type Row struct {
 	// the column can leave a position on a row that is no longer due.
 	Pos int64
 
-	// Status and Crashes count only while StatusDue, the Due that was written with them, equals Due. A
+	// Status and Crashes are valid only while StatusDue, the Due that was written with them, equals Due. A
 	// [QueueTable] returns all three as they are stored, and [Decode] applies that rule.
 	Status    Status
 	Crashes   int

@@ -5,6 +5,15 @@
 // Package entity defines and documents the interfaces that a database implements. It adapts them to
 // [Backend] and [Queue], whose types mirror the exported ones, so that the documentation can stay
 // with the API.
+//
+// # Terms
+//
+//   - A record is the stored state of one key. A row of the queue is a message or an alarm.
+//   - A parked row is a dead letter: it stays in the queue, but runs again only after an operator's retry.
+//   - The mark of a row encodes its status in the microseconds of its Due; see marks.go. The mark of [WriteMark]
+//     is unrelated: it is a nonce that proves that two hosts use the same database.
+//   - A sealed store is the source of a finished copy, which hosts must no longer use.
+//   - A fenced host fails its operations instead of sending them to the store; see [Fence].
 package store
 
 import (

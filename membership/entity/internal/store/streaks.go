@@ -66,6 +66,9 @@ func (s *streaks) end(set activity) {
 	}
 }
 
+// extend adds a failure to the streak of each activity in set. A concurrent success can end a streak after
+// extend has loaded it. Storing the longer streak would then report a working store as failing, so the
+// failure is discarded if the streak has changed.
 func (s *streaks) extend(set activity, key string, err error) {
 	now := time.Now()
 	for i := range s {
@@ -78,7 +81,7 @@ func (s *streaks) extend(set activity, key string, err error) {
 			next.first = old.first
 			next.severalKeys = old.severalKeys || old.key != key
 		}
-		s[i].CompareAndSwap(old, next) // otherwise a concurrent operation has decided
+		s[i].CompareAndSwap(old, next)
 	}
 }
 

@@ -82,8 +82,12 @@ func (s *Schedule) noteReleasedLocked(a *Alarm) {
 	}
 }
 
-// TakeReleased returns the time of the earliest alarm that was removed shortly before it was due, since
-// the last call, or the zero time. If its key has only become dormant, the store still has it.
+// TakeReleased returns the time of the earliest alarm that was removed shortly before it was due, since the
+// last call, or the zero time.
+//
+// Suppose that an entity in store mode sets an alarm for 100 ms from now, and is then deactivated. The
+// alarm leaves the schedule, and its row is newer than the last read of the queue, so it would wait for the
+// next poll. The scheduler uses the result to read the queue on time.
 func (s *Schedule) TakeReleased() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,8 +96,11 @@ func (s *Schedule) TakeReleased() time.Time {
 	return at.Time()
 }
 
-// Reset is like [Schedule.Set] after the key's alarm has run, so the new one has no backoff. If that is
-// already due, as after entity.Tx.Continue, it goes behind the due alarms of other keys.
+// Reset is like [Schedule.Set] after the key's alarm has run, so the new one has no backoff.
+//
+// After entity.Tx.Continue the alarm keeps its time, which is in the past. By that time it would precede
+// the later alarms of all other keys after every batch, and starve them. So it is queued as if it had
+// become due now.
 func (s *Schedule) Reset(key string, at store.AlarmTime) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -42,6 +42,9 @@ func (u undeliverable) note(m *store.Message, err error, returns time.Duration) 
 }
 
 // prune forgets the rows that are gone, given the age of the oldest message at the time of a measurement.
+//
+// This host does not learn that another has delivered a row. It concludes so if the row has not come back
+// in time, or if it was first refused before the oldest remaining message existed.
 func (u undeliverable) prune(measured time.Time, oldest time.Duration) {
 	const rounding = time.Second
 	maps.DeleteFunc(u, func(_ string, r refusal) bool {

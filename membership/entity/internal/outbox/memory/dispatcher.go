@@ -129,13 +129,15 @@ func (x *Dispatcher) holdLocked(d *Delivery, capacity int) bool {
 }
 
 // removeLocked forgets a delivery that is neither queued nor in flight.
+//
+// A drain can detach a message during an attempt, and get it back before that attempt ends. The ID then
+// belongs to a new Delivery, which the end of the old one must not remove.
 func (x *Dispatcher) removeLocked(d *Delivery) {
 	d.Pool.Shares.Remove(d.Receiver())
 	d.Pool.Bytes -= len(d.Body)
 	if d.HandedOver {
 		x.handedOver--
 	}
-	// The ID may belong to a copy that has come back from another host.
 	if x.accepted[d.ID] == d {
 		delete(x.accepted, d.ID)
 	}
@@ -190,7 +192,7 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	}
 }
 
-// finishLocked ends the flight of d, and starts the next deliveries to its receiver.
+// finishLocked ends an attempt of d, and starts the next deliveries to its receiver.
 func (x *Dispatcher) finishLocked(d *Delivery, took time.Duration, err error) {
 	d.inFlight = false
 	d.Err = err

@@ -10,9 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Detach removes the messages of one parcel, for another host. It takes one with an attempt in flight
-// only if the drain has waited for its handler's time limit. The attempt continues, so that the handler
-// is not canceled.
+// Detach removes the messages of one parcel, which is a batch for another host. It takes a message with an
+// attempt in flight only if the drain has waited for its handler's time limit. The attempt continues, so
+// that the handler is not canceled. route.Message.Detach explains why the message still takes effect only
+// once.
 func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -48,6 +49,9 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 }
 
 // handOverLocked ends the deliveries of messages that have been detached.
+//
+// As in dropLocked, a delivery whose timer has fired or whose attempt is in flight is removed by that
+// goroutine. Until then x.handedOver counts it, so that it does not appear as undelivered.
 func (x *Dispatcher) handOverLocked(detached []*Delivery) {
 	for _, d := range detached {
 		d.Dropped = true

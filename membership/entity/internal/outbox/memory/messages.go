@@ -17,8 +17,11 @@ import (
 // maxCascade limits the messages in memory, including those that messages and alarms have sent.
 const maxCascade = 1 << 18
 
-// Send queues the messages of a transaction, or returns ErrFull. A transaction that itself ends a
-// delivery gets a far higher limit, or a full outbox could never empty.
+// Send queues the messages of a transaction, or returns ErrFull.
+//
+// Suppose that the outbox is full of messages whose handlers each send another. A message leaves only after
+// its handler has committed, and no handler can commit until a message has left. To avoid that deadlock,
+// the transaction of a message or an alarm sets fromDelivery, and gets a far higher limit.
 func (x *Dispatcher) Send(messages []store.Message, fromDelivery bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -116,6 +119,9 @@ func (x *Dispatcher) EndBackoffs() {
 	}
 }
 
+// retryLocked ends the backoff of a message. It queues the message only if it has stopped the timer.
+// Otherwise the message is queued or in flight already, or requeue is waiting for the lock, and it would be
+// queued twice.
 func (x *Dispatcher) retryLocked(d *Delivery) {
 	d.Backoff.Restart()
 	d.DueAgain = time.Time{}
@@ -139,6 +145,11 @@ func (x *Dispatcher) dropMessage(id string) bool {
 	return true
 }
 
+// dropLocked ends the delivery of a message.
+//
+// Exactly one goroutine must remove it from the pool's counts. dropLocked does so if it has stopped the
+// timer, or found the message in its queue. Otherwise an attempt is in flight, or the timer has fired and
+// requeue is waiting for the lock. That goroutine then removes the message instead of repeating it.
 func (x *Dispatcher) dropLocked(d *Delivery) {
 	d.Dropped = true
 	d.Progress.Close()
@@ -209,6 +220,9 @@ func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
 }
 
 // messageFailed repeats a message after its backoff, unless that could make it take effect twice.
+//
+// It also gives up a message whose handler still gets ErrFull at the longest backoff. Such messages can
+// fill even the higher limit of [Dispatcher.Send], and would then block the outbox permanently.
 func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	x.mu.Lock()
 	if d.HandedOver { // its failures are for the next host to report
@@ -216,7 +230,6 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	}
 	x.finishLocked(d, took, err)
 	ended := d.Dropped || x.Life.Err() != nil
-	// Messages that cannot send theirs because they fill the outbox would otherwise block it permanently.
 	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
 	lost := blocking || d.Progress.Lost()
 	wasParked := d.Parked
@@ -226,7 +239,7 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	} else {
 		x.postponeLocked(d)
 	}
-	attempt := d.Message // the next one may start at any time
+	attempt := d.Message // a copy, because the next attempt may change it once the lock is released
 	parked, row := d.Parked && !wasParked, d.Message
 	row.Attempts = d.Backoff.Failures
 	x.mu.Unlock()
@@ -259,7 +272,7 @@ func (x *Dispatcher) postponeLocked(d *Delivery) {
 		x.backOffLocked(d, delay)
 		return
 	}
-	// Its receiver refuses it again then. A longer timer would keep a closed host in memory.
+	// A parked message is attempted hourly, and its receiver refuses it. A longer timer would keep a closed host in memory.
 	x.backOffLocked(d, time.Hour)
 	d.DueAgain = time.Time{} // a host that adopts it attempts it at once, and so finds it parked
 }

@@ -83,7 +83,7 @@ func (p *Pool) open(d *Delivery) *receiver {
 	return r
 }
 
-// finish ends the flight of d, and returns the deliveries to start.
+// finish ends an attempt of d, and returns the deliveries to start.
 func (p *Pool) finish(d *Delivery, took time.Duration) []*Delivery {
 	r := p.receivers[d.Receiver()]
 	r.inFlight--

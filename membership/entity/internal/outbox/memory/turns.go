@@ -11,8 +11,8 @@ import (
 // in its queue, where they cost nothing and can be released, dropped or handed over. One request waits
 // for all of them.
 
-// putBack returns a delivery that was refused for want of a turn to the head of its queue. It reports
-// false if the delivery has to end instead.
+// putBack returns a delivery that the gate has refused to the head of its queue, so that later ones do not
+// overtake it. It reports false if the delivery has to end instead, as after a drop during the attempt.
 func (x *Dispatcher) putBack(d *Delivery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -53,6 +53,10 @@ func (x *Dispatcher) awaitTurn(ctx context.Context, d *Delivery, r *receiver) {
 }
 
 // useTurn starts the head of a queue with a ticket, unless the wait for that was canceled.
+//
+// A drop or a handover can empty the queue just as the turn is granted. Both cancel the wait under the
+// lock, so a wait that is still active here proves that the queue has a head. Otherwise the caller returns
+// the turn, for another key.
 func (x *Dispatcher) useTurn(wait context.Context, p *Pool, r *receiver, ticket uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // A row is a suspect if a host has crashed while it held the row. Any suspect may be the cause, and further
 // crashes show which:
 //
-//   - After one crash, which usually has no guilty row, suspects run like any other row, and keep their count.
+//   - After one crash, which usually no row has caused, suspects run like any other row, and keep their count.
 //   - After two, they start one by one, the oldest first. The cause of a third crash is then probably among
 //     the last that started.
 //   - After three, they run alone, the newest first. A fourth crash parks the row, and all other suspects
@@ -37,10 +37,13 @@ func Paced(crashes int) bool { return crashes > 1 }
 // SuspectsAtOnce returns the number of [Paced] suspects that a node may run at once, if the next one has the
 // given crashes and suspects have been waiting for the given time. A host may have held thousands, each of which
 // takes long, so the number grows exponentially while no further crash occurs.
+//
+// None runs during the first gatherTime. The leases of a crashed host expire at different times, so the
+// suspects would otherwise start in that order, instead of the order of [CompareSuspects].
 func SuspectsAtOnce(crashes int, waited time.Duration) int {
 	const maxDoublings = 12
 	switch {
-	case waited < gatherTime: // their order matters
+	case waited < gatherTime:
 		return 0
 	case crashes == 2:
 		doublings := min(waited.Minutes()/5, maxDoublings)
@@ -55,8 +58,8 @@ func HalvesSuspects(count int, waited time.Duration) bool {
 	return count > 2 && waited >= 15*time.Minute
 }
 
-// CompareSuspects orders suspects by their turns. The strongest go first, so that one culprit is parked
-// before the next gains a crash.
+// CompareSuspects returns the order in which suspects run. Those with the most crashes go first, so that
+// one culprit is parked before the next gains a crash.
 func CompareSuspects(a, b store.Row) int {
 	byAge := cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	if a.Crashes == store.MaxCrashes-1 {

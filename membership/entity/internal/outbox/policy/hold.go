@@ -44,6 +44,11 @@ type Hold struct {
 }
 
 // With returns the hold after a look at the time now, which has found the rows with the given IDs.
+//
+// It counts the turns that follow one another without a rest, for [Hold.StopsCalls]. During the first
+// KeyTurn, it collects the holder's rows. Afterward, the turn continues while any of those is still leased,
+// as with one long handler. If only other rows are, a new turn has begun. That proves a missing rest only
+// if the two looks were too close together for a rest to fit between them.
 func (h Hold) With(ids []string, now time.Time) Hold {
 	next := Hold{rows: ids, began: now, seen: now}
 	unwatched := now.Sub(h.seen)
@@ -63,6 +68,9 @@ func (h Hold) With(ids []string, now time.Time) Hold {
 	return next
 }
 
-// StopsCalls reports whether the updates of the key wait for the hold. They would starve behind a holder that
-// never lets the key rest, such as a host of an earlier release.
+// StopsCalls reports whether the updates of the key wait for the hold.
+//
+// A host of an earlier release runs a key's backlog without ever letting the key rest. Updates that waited
+// for it would starve. So after maxHandovers turns without a rest they proceed, at the risk of making a
+// handler run again.
 func (h Hold) StopsCalls() bool { return len(h.rows) > 0 && h.handovers < maxHandovers }

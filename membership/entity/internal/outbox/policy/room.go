@@ -110,7 +110,9 @@ func (r Room) Depth(l Load, run time.Duration, window, bytes int) int {
 }
 
 // Fits reports whether the host has the memory for another row of a key of which it holds the given number.
-// Backlogs fill at most half of it, so that the first row of another key fits.
+//
+// A few slow keys with long backlogs could fill the whole capacity, and a single message to an idle key
+// would wait for them. So once half of it is used, only a key without rows gets one.
 func (r Room) Fits(l Load, held int) bool {
 	if held > 0 {
 		return l.Rows < r.Capacity/2 && l.Bytes < MaxPoolBytes/2

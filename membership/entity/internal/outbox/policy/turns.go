@@ -25,7 +25,9 @@ type Window struct {
 // Size returns the number of deliveries.
 func (w *Window) Size() int { return w.extra + 1 }
 
-// Observe adjusts the window to the duration of a delivery.
+// Observe adjusts the window to the duration of a delivery, by additive increase and multiplicative
+// decrease. A delivery that takes much longer than the quickest has probably waited in the mailbox, where a
+// call to the key would wait as long. The window then halves.
 func (w *Window) Observe(took time.Duration) {
 	if w.quickest == 0 || took < w.quickest {
 		w.quickest = max(took, 1)

@@ -6,6 +6,14 @@
 //
 // While a kind is idle, the node's [Poller] watches it together with the other kinds.
 //
+// # Terms
+//
+//   - A position is the hash of a row's key; see store.Position. An arc is a range of positions.
+//   - A ready row has a position, and a scheduled row has none. To promote a due row is to write its position.
+//   - A header is a row without its body. The queue offers headers, and the scheduler decides which rows to lease.
+//   - The search is the state that [Queue.Next] keeps between calls. A lap is one pass over all arcs of the host.
+//   - The floor is the lower bound on Due in a read; see [Floor].
+//
 // # Concurrency
 //
 // Only one goroutine may call [Queue.Next]. The other methods are safe for concurrent use. Pollers.mu is

@@ -19,9 +19,12 @@ const (
 	ownerTime = time.Second
 )
 
-// A round finds rows by their positions. Its cursor circles through the host's arcs, and passes a key after
-// at most one page, so every key gets a turn and a backlog costs one seek. Between those reads it promotes
-// the scheduled rows that have become due, which gives them their positions.
+// A round is the [Finder] that reads rows by their positions, in round-robin order of their keys.
+//
+// In the order of Due, a key with 100,000 due messages would delay every later row. Instead, a cursor
+// circles through the host's arcs, and moves past a key after at most one page. So every key gets a turn in
+// each lap, and a backlog costs one seek. Between those reads, the round promotes the scheduled rows that
+// have become due.
 type round struct {
 	kind  string
 	table store.QueueTable
@@ -58,6 +61,9 @@ func newRound(kind string, t store.QueueTable, arcs []store.Arc) *round {
 	}
 }
 
+// Find implements [Finder]. If both the ready and the scheduled rows need a read, it alternates between
+// them. Otherwise a long backlog would keep due alarms from being promoted, or a burst of alarms would keep
+// ready rows from running.
 func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, err error) {
 	r.apply(d.Hints, polled)
 	if r.ready.Due() && d.Limit == 0 {
@@ -110,7 +116,8 @@ func (r *round) apply(h Hints, polled bool) {
 	r.scheduled.Expect(h.Expected)
 }
 
-// readAgain makes the cursor pass every position once more.
+// readAgain makes the cursor pass every position once more. A new row may lie behind the cursor of a lap in
+// progress, and would wait for the next poll. So another lap follows that one at once.
 func (r *round) readAgain() {
 	r.ready.Hurry()
 	if r.cursor > 0 {
@@ -119,6 +126,9 @@ func (r *round) readAgain() {
 }
 
 // read offers the ready rows of one page, and advances the cursor.
+//
+// If the host becomes full, the cursor stays at the first row that was refused, so that key gets the next
+// free slot. After a full page, it skips the remaining rows of the last key, which wait for the next lap.
 func (r *round) read(ctx context.Context, d Demand) error {
 	skipped := fullPositions(d.Backlogged)
 	rest := remainingArcs(r.arcs, r.cursor, skipped)
@@ -185,6 +195,11 @@ func (r *round) offer(rows []store.Row, now time.Time, d Demand) (offered int, s
 	return len(rows), stale
 }
 
+// endLap plans the next lap.
+//
+// The floor rises only after a lap that has neither seen nor skipped a row. Any other lap may have left old
+// rows behind, which a higher floor would hide. It rises to just before the start of the lap, not to its
+// end, because rows may have been added behind the cursor meanwhile.
 func (r *round) endLap() {
 	if !r.lap.occupied {
 		r.ready.Earliest = r.lap.began.Add(-Overlap)
@@ -202,8 +217,11 @@ func (r *round) endLap() {
 	r.survey = survey{}
 }
 
-// promote reads a page of scheduled rows, and offers or promotes those that are due. During a burst it
-// alternates between the oldest and the newest, so that the burst hides no later row.
+// promote reads a page of scheduled rows, and offers or promotes those that are due.
+//
+// Suppose that a million alarms are due at midnight, and a message a second later. Reading from the oldest
+// row, the host would reach the message only after promoting all the alarms. So while pages are full, it
+// alternates between the oldest and the newest due rows.
 func (r *round) promote(ctx context.Context, d Demand) error {
 	q := store.ScheduledQuery{Kind: r.kind, From: r.scheduled.From(), Within: policy.Lookahead, Newest: r.newest, Limit: minPromotion}
 	if r.burst {
@@ -243,8 +261,14 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	return err
 }
 
-// sort offers the due rows that pass no ready one, and returns the changes that promote the others. It
+// sort offers the due rows that may run at once, and returns the changes that promote the others. It
 // reports whether any row belongs to this host.
+//
+// Offering a scheduled row directly saves a write. But while ready rows wait for room, a steady stream of
+// such rows would starve them, so the row is promoted and waits for the cursor.
+//
+// The row of another host is promoted once it is ownerTime late, or during a burst, which crowded reports.
+// All hosts read the same scheduled rows, so those of a stalled host would otherwise fill every page.
 func (r *round) sort(due []store.Row, now time.Time, crowded bool, d Demand) (changes []store.Change, anyOwn bool) {
 	for _, row := range due {
 		r.scheduled.lower(row.Due)

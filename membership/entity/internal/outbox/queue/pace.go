@@ -86,9 +86,12 @@ func (p *Pace) Rest(began time.Time, found bool) {
 	p.pause *= 2
 }
 
-// A Floor is the earliest Due that a read asks for. It spares the store the index entries of consumed
-// rows, which stay while any snapshot is open. A row can still appear below it, as when its transaction
-// commits late, so reads ignore the floor as often as that is cheap. The zero value is no floor.
+// A Floor is the earliest Due that a read asks for. The zero value is no floor.
+//
+// While any snapshot is open, as during a backup, the database keeps the index entries of consumed rows,
+// and a read without a floor scans them all. But a floor can hide a row: if a transaction enqueues a
+// message and commits a minute later, the row appears with a Due that is a minute old. So some reads ignore
+// the floor. The slower those are, the rarer they become, down to one per MaxFullInterval.
 type Floor struct {
 	Earliest time.Time
 	nextFull time.Time

@@ -20,7 +20,7 @@ type Path interface {
 type Adapter interface {
 	Path
 
-	// NewFinder returns a Finder that needs no positions, and has passed no row.
+	// NewFinder returns a Finder that needs no positions, and starts from scratch.
 	NewFinder() Finder
 }
 

@@ -72,7 +72,7 @@ type Poller struct {
 	floor Floor // belongs to run
 }
 
-// A watch stands for an idle search between two of its reads.
+// A watch is the subscription of an idle kind to the shared poll, until the kind's next own read.
 type watch struct {
 	life   context.Context // of the host
 	config *Config
@@ -101,7 +101,7 @@ func (p *Poller) watch(w *watch) {
 	p.watches[w.config.Kind] = w
 	if !p.running {
 		p.running = true
-		go p.run(w.config.Leases) // which record no outcome for this host
+		go p.run(w.config.Leases) // not the host's client, which would count another kind's error as its own
 	}
 }
 
@@ -174,7 +174,11 @@ func (p *Poller) poll(leases store.Leases) {
 	}
 }
 
-// exclude puts the kinds of a failed or slow poll on trial, because any of them may be the cause.
+// exclude removes the kinds of a failed or slow poll from the shared statement.
+//
+// One kind can be the cause, as when a wrapper keeps it in a database that is down. Every shared poll would
+// then fail. The error does not identify the kind, so each reads its own queue until a trial, which is a
+// poll of that kind alone, succeeds in time.
 func (p *Poller) exclude(watches map[string]*watch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

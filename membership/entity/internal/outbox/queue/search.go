@@ -21,7 +21,7 @@ type Demand struct {
 	Backlogged map[string]bool
 
 	// Returned holds the headers of the rows that the host has given back for lack of room since the last
-	// call. They are offered before all others: the search has passed them, and they could lose every lap.
+	// call. They are offered before all others; see offerReturned.
 	Returned []store.Row
 
 	// Offer receives the decoded header of each row that is due, in the order of their turns.
@@ -63,7 +63,7 @@ type Progress struct {
 
 // A Finder is one way to find the due rows of a host.
 type Finder interface {
-	// Find makes at most one read, and offers rows. The argument polled asks for a look at the queue.
+	// Find makes at most one read, and offers rows. The argument polled makes a read due at once.
 	Find(ctx context.Context, d Demand, polled bool) (Progress, error)
 }
 
@@ -75,7 +75,7 @@ type search struct {
 	finder   Finder
 	share    *Share // for which finder was made
 	byArcs   bool
-	returned []store.Row // that finder has passed, in the order of their turns
+	returned []store.Row // from Demand.Returned, in the order in which to offer them
 	watch    *watch      // set while the poller stands in for finder
 	upcoming time.Time   // of the last Progress
 	retryAt  time.Time   // after an error
@@ -133,6 +133,9 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 }
 
 // offerReturned offers the returned rows, and reports whether they need the host's room.
+//
+// The cursor is already past these rows. If they waited for the next lap, the host could again lease them
+// in advance behind the same long jobs, and again return them, so they might never run.
 func (s *search) offerReturned(d Demand) bool {
 	taken := 0
 	for len(s.returned) > 0 && taken < d.Limit {
@@ -184,7 +187,7 @@ func (q *Queue) chooseFinder(d Demand) {
 	q.unwatch()
 	s.share = d.Share
 	s.byArcs = byArcs
-	s.returned = nil // a new finder has passed no row
+	s.returned = nil // a new finder reads these rows itself
 	if byArcs {
 		s.finder = newRound(q.config.Kind, q.table, d.Share.arcs())
 	} else {

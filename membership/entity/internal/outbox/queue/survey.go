@@ -40,7 +40,8 @@ func (s *survey) notePage(rows []store.Row) {
 	s.pages++
 }
 
-// pause returns to the cursor. An unfinished survey keeps its place, or it would favor the first keys.
+// pause lets the cursor read again. An unfinished survey later continues where it has stopped. If it
+// started again each time the host became full, it might never reach the last keys.
 func (s *survey) pause() { s.pages = 0 }
 
 func (s *survey) due() bool {

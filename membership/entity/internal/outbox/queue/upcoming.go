@@ -61,12 +61,15 @@ func HeadersOf(entries []store.QueueEntry) []store.Row {
 
 // RetryFailed makes the rows of the kind for which policy.InRetryAll holds due now, without attempts,
 // and counts them. Its error is for the operator.
+//
+// It lists all rows before it changes any. Otherwise a retried row could fail again, reappear on a later
+// page, and be retried and counted twice. Each change is conditional, so a row that a host has leased since
+// the listing keeps its lease.
 func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
 	kind := q.config.Kind
 	if q.leases == nil { // a claim looks like a failure
 		return q.config.Client.RetryFailed(ctx, kind)
 	}
-	// List all rows first, because one that is retried may fail again meanwhile.
 	retries := make(map[string]store.QueueChange)
 	for _, query := range []store.QueueQuery{{Kinds: []string{kind}, Within: policy.MaxBackoff}, store.ParkedQuery(kind)} {
 		if err := q.addRetries(ctx, query, retries); err != nil {

@@ -30,6 +30,10 @@ type streak struct {
 
 // note records the outcome of a delivery, and returns its error. That wraps protocol.ErrRepeatedConflict once the
 // row's conflicts are no longer routine.
+//
+// A conflict is not a failed attempt, so the row normally runs again after half a second, unreported. If
+// some other writer changes the key during every run, the handler would repeat its external effects at that
+// rate indefinitely. From the third conflict on, the row therefore backs off, and the error is logged.
 func (cs conflicts) note(t *task, err error, now time.Time) error {
 	if !errors.Is(err, protocol.ErrConflict) {
 		if !protocol.IsRefusal(err) { // otherwise the handler has not run

@@ -16,7 +16,8 @@ import (
 // receiver finds the rows by itself.
 const noticeTimeout = time.Second
 
-// A courier sends notices. It has one in flight to each host, and collects the next meanwhile.
+// A courier sends notices. It keeps one in flight to each host, and batches the messages that arrive
+// meanwhile into the next. A slow host therefore delays neither the senders nor the notices to other hosts.
 type courier struct {
 	config *Config
 
@@ -107,7 +108,11 @@ func (c *courier) send(ref string) {
 	}
 }
 
-// take returns the parcel for a server. If that is empty, the caller must stop sending.
+// take removes and returns the pending notice for a server. If it is empty, the caller must stop sending.
+//
+// post starts a goroutine only for a server that has no entry. If the goroutine deleted its entry some time
+// after finding it empty, a message that was posted in between would never be sent. So both steps happen
+// under one lock.
 func (c *courier) take(ref string) parcel {
 	c.mu.Lock()
 	defer c.mu.Unlock()

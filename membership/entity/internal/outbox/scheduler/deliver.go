@@ -16,8 +16,12 @@ import (
 // Begin reports whether the handler of a message or an alarm may start. If so, the entity calls
 // [Scheduler.End] after it.
 //
-// A task starts at most once. A drop leaves a started task alone, so a repetition of its call, as after a kill
-// of the entity, could otherwise run a message that has been deleted.
+// Suppose that a message waits in the entity's mailbox behind a slow call, and an operator drops it. The
+// drop releases the task, but the message is still in the mailbox. Begin then finds no task, and the
+// handler does not run. Both take the same lock, so a task is either released or started, never both.
+//
+// A task starts at most once. A drop leaves a started task alone. If the entity is then killed and the call
+// is repeated, a second start would run a message that has been deleted.
 func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,6 +70,11 @@ type turnSource interface {
 }
 
 // deliver makes one attempt to run a task, which has had the given failures.
+//
+// If the host is at MaxDeliveries or MaxRate, the entity refuses the call. deliver then waits at the gate
+// for a turn, and calls again with its ticket. The task can be released during that wait, and the call can
+// fail before it reaches the entity. In both cases deliver returns the turn, which other keys would
+// otherwise lack until it expires.
 func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 	flow.GrowStack()
 	inv := protocol.Invocation{Retries: failures}
@@ -109,7 +118,8 @@ func (s *Scheduler) advance(t *task, to stage) bool {
 	return t.lane != nil
 }
 
-// noteBusy frees the slot of a task whose entity is running a call, which may take long.
+// noteBusy frees the slot of a task whose entity is running a call; see stallLocked. If the lane has other
+// tasks in flight, the entity may be busy with one of those, so the slot stays in use.
 func (s *Scheduler) noteBusy(t *task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,9 +128,13 @@ func (s *Scheduler) noteBusy(t *task) {
 	}
 }
 
-// invoke calls the handler of a task. For an alarm that is not yet due at its key, it returns the time
-// that remains. It does not repeat a message that has run: after a conflict that may be consumed already,
-// and would fail every group that it joins.
+// invoke calls the handler of a task. For an alarm that is not yet due at its key, it returns the time that
+// remains.
+//
+// Unlike an ordinary call, a message is not repeated here after a conflict. The conflict may mean that
+// another host has consumed the row. Each repetition would then conflict again, and fail the other
+// transactions in its group commit. The row goes back to the queue instead, which offers it only if it
+// still exists.
 func (s *Scheduler) invoke(ctx context.Context, t *task, inv protocol.Invocation) (early time.Duration, err error) {
 	c := &s.config
 	if t.IsAlarm() {
@@ -140,8 +154,12 @@ func (s *Scheduler) invoke(ctx context.Context, t *task, inv protocol.Invocation
 	return 0, s.deleteConsumed(ctx, t.ID)
 }
 
-// deleteConsumed deletes the row of a message that has run in memory mode. Its receiver remembers the ID
-// meanwhile, and the task keeps its place in the window, which bounds the IDs that matter.
+// deleteConsumed deletes the row of a message that has run at a host in memory mode, which cannot delete
+// the row in a commit. It retries for up to five minutes.
+//
+// Until the row is gone it can be delivered again, and only the receiver's memory of recent IDs prevents a
+// second run. The task keeps its place in the lane's window meanwhile, so that later messages do not pile
+// up more IDs than the receiver remembers.
 func (s *Scheduler) deleteConsumed(ctx context.Context, id string) error {
 	const patience = 5 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -163,6 +181,10 @@ func (s *Scheduler) deleteRow(ctx context.Context, id string) error {
 }
 
 // finish ends a delivery that has taken the given time, and returns its row unless that is consumed.
+//
+// The report of a failure calls the user's logger, so it runs without the lock. A drop or a move can
+// release the task meanwhile, and that returns the row. finish therefore checks the task again afterward,
+// or it would remove it twice.
 func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
 	released := t.lane == nil

@@ -1,6 +1,16 @@
 // Package scheduler runs the stored messages and alarms of one kind, at the owners of their keys. A host
 // takes only the rows of its own keys, and only those that it is about to run.
 //
+// # Terms
+//
+//   - A row is a stored message or alarm. Its header is the row without its body.
+//   - A task is a row that this host has taken, and a lane is the FIFO queue of one key's tasks.
+//   - A slot is one of the Kind.MaxDeliveries handlers that may run at once. Room is the capacity for more tasks.
+//   - To release a task is to cancel it. To return a row is to end its lease in the store.
+//   - The search is the reading of due rows by package queue, which offers them to the scheduler.
+//   - A suspect is a row whose host crashed while holding it. The culprit is the poison message that caused the crash.
+//   - Separated replicas share a store, but cannot reach each other.
+//
 // # The states of a row
 //
 // A row is scheduled until it is due. Then it is ready: it has its key's position on the ring, by which
@@ -56,8 +66,9 @@
 //
 // Separated replicas each own every key. They lease every message, look after each lease, and return the rows of
 // held keys. Before the handler, the entity loads its state and changes the version, so an update that another
-// replica has admitted loses instead of the delivery. Later updates see the hold, and are turned back; see
-// [Scheduler.AdmitUpdate]. A key rests after one row or one second, whichever is longer, so that they get their turn.
+// replica has admitted loses instead of the delivery. Later updates see the hold, and are refused for now; see
+// [Scheduler.AdmitUpdate]. So that they do not starve, a replica runs a key's rows only for a turn of one row or one
+// second, whichever is longer. Then the key rests: the replicas lease none of its rows for a moment.
 //
 // Like leases, holds only save work. A look that fails finds none.
 //

@@ -13,7 +13,10 @@ import (
 const noticeLife = 5 * time.Second
 
 // drops holds the recent drops of operators, by the ID of a row, or by "/" and a key for all its messages.
-// They stop the copies that were on their way to this host.
+//
+// Releasing the existing tasks is not enough. A sender's notice, the reply to a lease, or a call that
+// another host has forwarded can be in flight during the drop, and arrive with a copy of the deleted row.
+// Each of those paths checks this map.
 type drops map[string]drop
 
 // allRows is the entry of drops for a recall, which does not name its rows.
@@ -28,8 +31,11 @@ type drop struct {
 	alarm time.Time
 }
 
-// Forget keeps the handler of a row that an operator is dropping from starting. It is called before the
-// deletion, and again once that is confirmed, because the host may have taken the row in between.
+// Forget keeps the handler of a row that an operator is dropping from starting.
+//
+// It is called twice. The call before the deletion releases the row's task. That returns the row to the
+// table, so the host can lease it again before the deletion commits. The call after the deletion, with
+// confirmed set, releases that second task.
 func (s *Scheduler) Forget(id string, confirmed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,6 +115,11 @@ func (ds drops) endRun(id string, err error) {
 
 // dropAgain deletes a row that has just been changed if it is the next batch of a dropped alarm, and
 // reports whether it is.
+//
+// Suppose that an alarm works in batches through entity.Tx.Continue, and an operator drops it while a batch
+// runs. The commit of that batch writes the row again, which undoes the drop. The new row has the alarm's
+// original time as its Created, so the host recognizes it here. An alarm for any other time is a new one,
+// and stays.
 func (s *Scheduler) dropAgain(row store.Row) bool {
 	if !row.IsAlarm() || s.config.Drop == nil {
 		return false

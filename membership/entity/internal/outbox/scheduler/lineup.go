@@ -13,16 +13,21 @@ import (
 // lineupCrashes is the count of crashes that the rows of a lineup have in the store.
 const lineupCrashes = store.MaxCrashes - 2
 
-// A lineup holds suspects of three crashes that would take too long one by one, and runs half of them at a
-// time. Each gives up one crash in the store. A further crash therefore parks none of them, and leaves only the
-// half that was running under the strongest suspicion. The zero value is empty.
+// A lineup is a binary search for the culprit among the suspects of three crashes. It is used if running
+// them one by one would take too long. The zero value is empty.
+//
+// If several such suspects ran together, a fourth crash would park them all, including the harmless ones.
+// So the host first lowers their stored counts to two, and then runs half of them. If it crashes, only that
+// half returns to three crashes, and the search continues among those. If it does not, it runs half of the
+// rest.
 type lineup struct {
 	rest    []string // the IDs that are in no group yet
 	group   []string // the IDs of the present half that have yet to start
 	started bool     // another member of that half has started
 }
 
-// formLineupLocked puts the strongest suspects into a lineup if it is time for one, and reports whether it is.
+// formLineupLocked puts the suspects of three crashes into a lineup if it is time for one, and reports
+// whether it is.
 func (s *Scheduler) formLineupLocked(b *batch) bool {
 	all := &s.suspects
 	var strongest []store.Row

@@ -20,8 +20,12 @@ const (
 	maxMissedBatches = 3
 )
 
-// misses remembers the rows that a statement has failed to lease. Most are gone. One that is offered again
-// unchanged is locked, and must not take the turns of others. The zero value is empty.
+// misses remembers the rows that a statement has failed to lease. The zero value is empty.
+//
+// Most such rows are gone. But suppose that an application's transaction has locked one, and the host has
+// one free slot. Each read would offer that row, the host would reserve the slot for it, and the lease
+// would skip it, while the rows behind it starve. So the host ignores the row for a time, which doubles as
+// long as the row is unchanged.
 type misses struct {
 	byID    map[string]miss
 	batches int
@@ -33,7 +37,8 @@ type miss struct {
 	until time.Time
 }
 
-// note records the places that a batch has left empty, and reports whether the search should start again.
+// note records the rows that a batch has reserved room for but not leased, and reports whether the search
+// should start again.
 func (ms *misses) note(empty map[string]place, changed int) (restart bool) {
 	if ms.byID == nil {
 		ms.byID = make(map[string]miss)

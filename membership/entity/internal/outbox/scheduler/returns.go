@@ -30,7 +30,7 @@ type ending struct {
 
 	queued  time.Time
 	sending bool // its change is in flight
-	skipped bool // the store has not applied that once
+	skipped bool // the store has skipped that change once
 }
 
 // endingLocked decides the next state of a row whose delivery has failed, or has come too early.
@@ -57,14 +57,19 @@ func (s *Scheduler) endingLocked(t *task, early time.Duration, err error) *endin
 	return e
 }
 
-// returnLocked queues the change of a row, unless that is still as its sender wrote it.
+// returnLocked queues the change that returns a row to the table. A message that is released without a
+// lease needs none, because its row is still as its sender wrote it.
+//
+// Successive alarms of a key can share an ID. The host can lease the next one after the previous run has
+// committed, but before that run's task has ended. If both tasks then return the row, only the later one
+// has a lease that matches it. Replacing its change would leave that lease to expire, which counts as a
+// crash.
 func (s *Scheduler) returnLocked(e *ending) {
 	if !e.leased() && e.again.IsZero() {
 		s.expectLocked(e.added.Add(maxWait + tendInterval))
 		s.config.Schedule.Wake()
 		return
 	}
-	// Of two runs of an alarm, the later one has the row.
 	if other := s.returns[e.ID]; other != nil && e.serial != 0 && other.serial > e.serial {
 		return
 	}
@@ -90,6 +95,9 @@ func (e *ending) change(now time.Time) store.Change {
 }
 
 // flushReturns sends one statement's worth of returns, or all once the host has closed.
+//
+// The same goroutine renews leases. If it sent returns until none was left, a steady stream of failing rows
+// could keep it busy until the leases of the running rows had expired.
 func (s *Scheduler) flushReturns() error {
 	for {
 		batch, changes := s.nextReturns()
@@ -105,7 +113,7 @@ func (s *Scheduler) flushReturns() error {
 			}
 		}
 		s.returned(batch, applied, keptTurns(batch, rows), err)
-		if err != nil || s.config.Life.Err() == nil { // renewals must get their turn
+		if err != nil || s.config.Life.Err() == nil {
 			return err
 		}
 	}
@@ -131,6 +139,11 @@ func (s *Scheduler) nextReturns() (batch map[string]*ending, changes []store.Cha
 }
 
 // returned records the result of a statement, and tells the hosts that take the rows next.
+//
+// A lease that is never returned expires, and counts as a crash. So a change stays queued after an error,
+// for up to returnTimeout. A change that the store has skipped is sent once more, because a locked row
+// looks the same as one that is gone. If a newer change of the row was queued during the statement, that
+// one stays.
 func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, turns []store.Row, err error) {
 	p := s.router.Placement()
 	defer s.config.Schedule.Wake()
@@ -162,8 +175,9 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 	}
 }
 
-// faults records the faults that block the host's rows, by error code. A brief one then delays even an old
-// row only briefly.
+// faults records when each fault that blocks the host's rows began, by error code. The backoff of a blocked
+// row grows with that time. If it grew with the row's age, an outage of a second would give a whole old
+// backlog the longest delay.
 type faults struct {
 	byCode map[string]fault
 

@@ -14,7 +14,8 @@ import (
 // lookLife is the age of a look at which an update asks for another.
 const lookLife = 50 * time.Millisecond
 
-// rests holds the keys that are left to their calls, each with the end of that time.
+// rests holds the keys whose rows the host does not lease for now, so that calls can update them. Each has
+// the end of that time.
 type rests map[string]time.Time
 
 func (rs rests) prune(now time.Time) {
@@ -27,9 +28,14 @@ func (s *Scheduler) Contention() (epoch uint64, separated bool) {
 	return s.epoch.Load(), s.separated(s.router.Placement())
 }
 
-// AdmitUpdate returns protocol.ErrHeld while a separated replica runs a row of key. That replica changes the key's
-// version after its lease, which stops an update of any earlier state. So only a state that has been loaded since
-// the last admission needs a new look.
+// AdmitUpdate returns protocol.ErrHeld while a separated replica runs a row of key. The caller sets loaded
+// if it has loaded the state since its last admission.
+//
+// Suppose that replica A leases a row, changes the key's version, and starts the handler. If this replica
+// loaded the state before that change, its update conflicts, and A is unharmed. If it loaded the state
+// afterward, its update would commit, and A's handler would have to run again. But then A's lease existed
+// before the load, so a look that begins now finds it. Only a newly loaded state therefore needs a new
+// look; for any other, a recent one is enough.
 func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) error {
 	if !s.awaitLook(ctx, loaded) {
 		return protocol.ErrRetry
@@ -45,9 +51,13 @@ func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) er
 	return nil
 }
 
-// watchUpdateLocked ends the rest of a key early if the update that begins now is slow. This replica then leases
-// the key's next row before any other can. That row waits behind the update, and holds the key meanwhile. On another
-// replica it would fail the update's commit, and so would each further row of a backlog.
+// watchUpdateLocked ends the rest of a key early if the update that begins now is slow.
+//
+// Suppose that the key has a backlog, and the update takes longer than a rest. Another replica would lease
+// the next row and change the version, so the update would conflict. The same would happen to each
+// repetition until the backlog is gone. So if the update still runs after half of a rest, this replica
+// leases the next row first. That row waits in the mailbox behind the update, and its lease keeps the other
+// replicas from the key.
 func (s *Scheduler) watchUpdateLocked(key string) {
 	began := time.Now()
 	s.updates[key] = began
@@ -118,6 +128,10 @@ func (s *Scheduler) mustWaitLocked(l *lane) bool {
 func (l *lane) turnIsOver() bool { return !l.turnEnds.IsZero() && time.Now().After(l.turnEnds) }
 
 // endTurnLocked lets the key of a lane rest once the last row of its turn has ended.
+//
+// Updates on other replicas wait while this one has a lease on any row of the key. With a backlog it would
+// always have one, and they would starve. The rest starts only when the last row has committed, because a
+// long handler would otherwise use it up.
 func (s *Scheduler) endTurnLocked(l *lane) {
 	if l.turnIsOver() && l.rows() == 0 {
 		l.turnEnds = time.Time{}

@@ -10,8 +10,12 @@ import (
 
 // This file returns a reserve that has turned out too large, as when long jobs follow short ones.
 
-// releaseSurplusLocked releases the keys at the end of the line for which the host no longer has room.
-// Their rows would pass for running, and count as suspects after a crash.
+// releaseSurplusLocked returns the rows that the host has leased in advance, and cannot start soon.
+//
+// Suppose that handlers have taken a millisecond, so the host has leased rows for hundreds of keys, and
+// that these take minutes each. The waiting rows would appear as running to an operator, and a crash would
+// make them all suspects. Once one has waited for leasedWait, the host returns those that it took last. The
+// queue offers them again before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	var line []*task
 	var longest time.Duration
@@ -43,7 +47,8 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	}
 }
 
-// keptTurns returns the new headers of the returned rows that keep their turns, in the order of those.
+// keptTurns returns the new headers of the returned rows that the queue must offer first, in the order in
+// which the host took them.
 func keptTurns(batch map[string]*ending, returned []store.Row) (headers []store.Row) {
 	for _, row := range returned {
 		if e := batch[row.ID]; e != nil && e.keepsTurn {

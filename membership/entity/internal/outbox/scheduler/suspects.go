@@ -25,8 +25,9 @@ const (
 	acquittalTime = 30 * time.Second
 )
 
-// A Turnstile counts the paced suspects that run on a node, of all kinds; see policy.Paced.
-// The zero value is ready for use.
+// A Turnstile is a semaphore for the suspects of two or more crashes; see policy.Paced. All kinds of a node
+// share one, because a crash ends the whole process, and counts against the running rows of every kind. The
+// zero value is ready for use.
 type Turnstile struct {
 	mu        sync.Mutex
 	running   int
@@ -60,7 +61,8 @@ func (t *Turnstile) acquit() {
 	t.acquitted = time.Now()
 }
 
-// acquitting reports whether the suspects that wait count as those of a single crash.
+// acquitting reports whether a culprit was parked recently. That explains the crashes of the other
+// suspects, whose counts then return to one.
 func (t *Turnstile) acquitting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -80,8 +82,11 @@ func (s *suspects) add(row store.Row) {
 	s.order = nil
 }
 
-// forget leaves the suspects to a later search, while the host runs none. A time without runs is without
-// crashes too, and must not let more suspects run at once.
+// forget discards the waiting suspects while the host takes no rows. The queue offers them again later.
+//
+// The longer suspects wait without a crash, the more of them may run at once. An hour's pause has no
+// crashes only because nothing runs. If it counted, all suspects would start together afterward, and the
+// next crash would not narrow them down.
 func (s *suspects) forget() {
 	clear(s.waiting)
 	s.lineup = lineup{}
@@ -90,6 +95,10 @@ func (s *suspects) forget() {
 
 // considerSuspectLocked postpones or parks a due row that has been in a crash. If only the reply to
 // its lease was lost, it puts the row back in the queue instead.
+//
+// An expired lease is the only evidence of a crash, but leases also expire during an outage of the store.
+// Their holders are alive then, and renew them when the store recovers. So for outageGrace after one of its
+// own statements has failed, the host ignores expired leases.
 func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
 	now, expired := time.Now(), header.Status == store.StatusRunning
 	if graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace); expired && now.Before(graceEnds) {
@@ -104,7 +113,7 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	case expired && header.Crashes+1 >= store.MaxCrashes:
 		c.Status, c.Crashes = store.StatusParked, store.MaxCrashes
 		c.SetError, c.Error = true, policy.CrashedText
-	case expired: // it may only have run beside the cause, so its attempt is refunded
+	case expired: // it may only have run at the same time as the culprit, so its attempt is refunded
 		c.Crashes++
 		c.Attempts--
 	case s.config.Turnstile.acquitting():
@@ -138,8 +147,8 @@ func (s *Scheduler) noteCulprits(rows []store.Row) {
 	}
 }
 
-// takeSuspects leases the suspects whose turn it is. One that is not leased has been changed by someone
-// else, or the search finds it again.
+// takeSuspects leases the suspects that may run now. It forgets one whose lease fails: either another
+// writer has changed the row, or the queue offers it again.
 func (s *Scheduler) takeSuspects() {
 	var b batch
 	defer s.commit(&b)

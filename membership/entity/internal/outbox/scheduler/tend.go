@@ -119,8 +119,12 @@ func (s *Scheduler) headsLocked() map[*lane]*task {
 // leasedWait returns the wait after which a leased row no longer counts as about to run.
 func (s *Scheduler) leasedWait() time.Duration { return max(maxWait, 4*s.room().Horizon()) }
 
-// trimLocked releases the messages that have waited too long behind others of their key. They would keep
-// the key's slot from other keys, and count as suspects after a crash.
+// trimLocked releases the messages that have waited too long behind others of their key.
+//
+// Suppose that a key's handlers have been quick, so the host has taken 100 of its messages, and that they
+// now take a minute each. The key would keep its slot from other keys for 100 minutes, and a crash would
+// make every leased row a suspect. So only the first message and the alarm stay. The lane's estimated run
+// time is raised too, or the host would lease the same rows again at once.
 func (s *Scheduler) trimLocked(heads map[*lane]*task, now time.Time) {
 	leasedWait := s.leasedWait()
 	s.releaseWaitingLocked(func(t *task) bool {
@@ -128,7 +132,7 @@ func (s *Scheduler) trimLocked(heads map[*lane]*task, now time.Time) {
 		if t == head || t.IsAlarm() || waited < maxWait || t.leased() && waited < leasedWait {
 			return false
 		}
-		if t.leased() { // the lane must not take the rows again at once
+		if t.leased() {
 			t.lane.run = max(t.lane.run, now.Sub(head.since))
 		}
 		return true
@@ -161,6 +165,10 @@ func (s *Scheduler) renew(renewals []renewal) {
 
 // renewed records the result of a batch. A row that is missing from it is locked, or has been consumed,
 // dropped or taken by another host. Its task ends unless the handler has started.
+//
+// A message from a notice gets its first lease here. If its task was released during the statement, there
+// was no lease to return at that time, so the row is returned now. A row is also missing if considerLocked
+// has leased it again meanwhile. The task then has that newer lease, and continues.
 func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time) {
 	leases := make(map[string]lease, len(rows))
 	for _, row := range rows {

@@ -15,8 +15,11 @@ const (
 	maxUnconfirmed = 16 * maxPage
 )
 
-// unconfirmed holds the leases whose statements have failed, by placeName. The store may have applied them.
-// Such a lease expires without a run, and must not make its row a suspect.
+// unconfirmed holds the leases whose statements have failed, by placeName.
+//
+// Suppose that the store applies a lease, and the connection breaks before the reply. The host starts
+// nothing, and the lease expires. That looks like a crash, and four of them would park a row that has never
+// run. With this record, the host recognizes its own lease, and restores the row's previous state.
 type unconfirmed map[string]unconfirmedLease
 
 type unconfirmedLease struct {
