@@ -76,7 +76,7 @@ type kindShapes struct {
 	Upgrades     []shape                  `json:"upgrades,omitempty"` // the types that Kind.Upgrade converts
 	Handlers     map[string]handlerShapes `json:"handlers"`           // by "method NAME" or "view NAME"
 
-	// The files of commit 1885cef lack these fields.
+	// The files of releases before store format 2 lack these fields.
 	Optional []string `json:"optional_fields,omitempty"` // the paths that State or one of Upgrades can omit
 	Alarms   []string `json:"alarms"`                    // see describeAlarm; nil if they are unknown
 }

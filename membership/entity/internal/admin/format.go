@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// FormatEvent switches the stores of all kinds to the current format. The gateways of commit 1885cef lack it. A
+// FormatEvent switches the stores of all kinds to the current format. Releases before store format 2 lack it. A
 // forwarded request only checks for the event, unless it has Overwrite. Reply.Count counts the hosts that switched.
 const FormatEvent = "format"
 

@@ -29,7 +29,7 @@ const (
 	DropEvent    = "drop"
 )
 
-// Further events, which the gateways of commit 057cb97 lack.
+// Further events, which releases before leases and CopyStore lack.
 const (
 	SetEvent          = "set"
 	DeleteEvent       = "delete"
@@ -37,7 +37,7 @@ const (
 	DropMessagesEvent = "drop-messages"
 )
 
-// Further events, which the gateways of commit bdd20c2 lack.
+// Further events, which releases before parking and pauses lack.
 const (
 	PauseEvent   = "pause"
 	ResumeEvent  = "resume"

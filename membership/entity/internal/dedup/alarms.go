@@ -100,7 +100,7 @@ func (a Alarms) Row(declared int, row, now store.AlarmTime) store.AlarmTime {
 }
 
 // impliedAlarms returns the alarms of a [Meta] that has only the time of the row. Most keys need no more,
-// and releases up to commit 1885cef store no more.
+// and releases before store format 2 write no more.
 func impliedAlarms(row store.AlarmTime) Alarms {
 	if row == 0 {
 		return nil

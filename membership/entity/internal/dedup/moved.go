@@ -77,8 +77,8 @@ func (m *Meta) InlineRequests(rows []store.Request) error {
 	return nil
 }
 
-// movedRequests is the form of the entry metaRequests for a key that has rows. Hosts up to commit 1885cef expect an
-// array, and so refuse the key. They would ignore a new entry, and run its requests again.
+// movedRequests is the form of the entry metaRequests for a key that has rows. Releases before store format 2
+// expect an array, and so refuse the key. They would ignore a new entry, and run its requests again.
 type movedRequests struct {
 	Requests *[]request `cbor:"1,keyasint"`
 	Moved    *Moved     `cbor:"2,keyasint"`

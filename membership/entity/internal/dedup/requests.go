@@ -24,8 +24,8 @@ type request struct {
 	Result  []byte
 }
 
-// A latestRequest holds the time of a key's last request, which no other follows. Hosts up to commit 1885cef add
-// requests without updating it, so it names its request.
+// A latestRequest holds the time of a key's last request, which no other follows. Releases before store format 2
+// add requests without updating it, so it names its request.
 type latestRequest struct {
 	_       struct{} `cbor:",toarray"`
 	Name    [16]byte

@@ -57,7 +57,7 @@ var (
 	// a reason other than a failure of this attempt. The attempt has had no effect.
 	ErrInterrupted = genserver.NewError("entity-interrupted", "the run was interrupted")
 
-	// ErrNoAlarms is the result of an alarm at a host up to commit 1885cef whose program has none.
+	// ErrNoAlarms is the result of an alarm at a host whose program has none, in releases before store format 2.
 	ErrNoAlarms = genserver.NewError("entity-no-alarms", "another program has scheduled an alarm, and this one has none")
 
 	// ErrExpired reports that a call is older than the receipts of its key. Its data is a start

@@ -99,7 +99,7 @@ type MessageBody struct {
 	Trace   map[string]string `cbor:"2,keyasint,omitempty"` // of the sender; see MessageTrace
 
 	// TxID, unless it is empty, is the entity.Tx.ID of the message's runs, in place of the ID of its row. Releases
-	// up to commit 1885cef ignore it.
+	// before store format 2 ignore it.
 	TxID []byte `cbor:"3,keyasint,omitempty"`
 
 	// Identified replaces Request in a message with a request ID.
@@ -113,7 +113,7 @@ type IdentifiedRequest struct {
 	Request []byte
 }
 
-// Identify gives the request of b an ID. Releases up to commit 1885cef would ignore that, so they get a request
+// Identify gives the request of b an ID. Releases before store format 2 would ignore that, so they get a request
 // that no handler can decode, and leave the message in the queue.
 func (b *MessageBody) Identify(id *RequestID) {
 	const cborBreak = 0xff

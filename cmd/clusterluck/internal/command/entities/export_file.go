@@ -147,7 +147,7 @@ func (s exportedState) locate(err error) error {
 // textfile accepts. It also reads exports that were sorted or concatenated.
 type exportReader struct {
 	partial bool // accept an export that lacks lines
-	exact   bool // the export has a mark, which those of commit 057cb97 lack; see jsonState.input
+	exact   bool // the export has the key "export" or "total", unlike those from before entity import; see jsonState.input
 
 	states        int
 	endsLong      bool // the last line exceeds maxLine, so its marks are unknown
