@@ -105,16 +105,21 @@ func (p *program[S]) Merge(key string, here, arrived []byte) (merged []byte, err
 
 // Schedule implements handoff.Deriver.
 func (p *program[S]) Schedule(key, encoded string, meta *dedup.Meta) {
+	if !p.HasAlarms() && len(meta.Alarms) == 0 { // a handoff would otherwise copy each state once more
+		meta.Alarm = 0
+		return
+	}
+	state := []byte(encoded)
 	var declared []store.AlarmTime
 	if p.HasAlarms() {
 		var err error
-		declared, err = p.alarmsOf(key, []byte(encoded))
+		declared, err = p.alarmsOf(key, state)
 		if err != nil {
 			meta.Alarm = store.AlarmTimeOf(time.Now()) // its delivery logs the failure, and tries again
 			return
 		}
 	}
-	s := commit.SnapshotOf([]byte(encoded), meta)
+	s := commit.SnapshotOf(state, meta)
 	s.SetAlarms(declared)
 	s.SaveAlarms(meta)
 }
