@@ -198,6 +198,57 @@ func TestOnlyInstanceWaitsForItsReplacement(t *testing.T) {
 	})
 }
 
+// A node is out of the ring from the notice of its eviction until it has rejoined, as it is while it changes sides
+// in a fork. It may have the only copies of its states.
+func TestEvictedInstanceWaitsToRejoin(t *testing.T) {
+	for _, readmit := range []bool{true, false} {
+		inWorld(t, func(w *world) {
+			evicting := func(c *service.Config) {
+				c.Node.Eviction = membership.Eviction{After: 30 * time.Second, Readmit: readmit}
+				c.ShutdownDelay = -1
+				c.Leave = true
+			}
+			w.start("a", evicting)
+			w.start("b", evicting)
+			c := w.start("c", evicting)
+			w.pass(10 * time.Second)
+			w.count("a", 1)
+
+			// The latency lets the second cut fall between the notice and the meeting.
+			w.network.Change(transporttest.Any, transporttest.Any, func(f *transporttest.Faults) {
+				f.DelayMin, f.DelayMax = 20*time.Millisecond, 20*time.Millisecond
+			})
+			changeLinks := func(change func(a, b string)) {
+				change("c", "a")
+				change("c", "b")
+			}
+			changeLinks(w.network.Cut)
+			w.pass(time.Minute)
+			changeLinks(w.network.Heal)
+			for healed := time.Now(); !c.node.Evicted(); w.pass(10 * time.Millisecond) {
+				if time.Since(healed) > 2*time.Minute {
+					w.Fatal("c was not evicted")
+				}
+			}
+			changeLinks(w.network.Cut)
+			signaled := time.Now()
+			c.signal()
+			if !readmit {
+				if err := c.wait(); !errors.Is(err, entity.ErrNoHost) || time.Since(signaled) > 15*time.Second {
+					w.Errorf("without Readmit, Run = %v after %v, want ErrNoHost without a wait", err, time.Since(signaled))
+				}
+				return
+			}
+			w.pass(3 * time.Second)
+			changeLinks(w.network.Heal)
+			if err := c.wait(); err != nil {
+				w.Fatalf("Run = %v", err)
+			}
+			w.count("a", 2)
+		})
+	}
+}
+
 func TestInstanceWithoutSeedsReportsItsLossAtOnce(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.start("a", func(c *service.Config) { c.Node.Join, c.ShutdownDelay = nil, -1 })

@@ -57,8 +57,8 @@ func (s *service) drainTimeout() time.Duration {
 	return cmp.Or(s.DrainTimeout, handoffTimeout+longest)
 }
 
-// drain drains a host. Host.Drain fails at once on a standalone node, but one with seeds may be
-// the only instance of a service, whose replacement is about to contact it.
+// drain drains a host. Host.Drain fails at once on a standalone node, so drain repeats it while
+// the node may still find another host.
 func (s *service) drain(h *entity.Host, ctx context.Context) error {
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -67,7 +67,7 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 	reporter.Go(func() { s.watchDrain(ctx, h, cancel) })
 	for {
 		err := h.Drain(ctx)
-		if !errors.Is(err, entity.ErrNoHost) || s.node.Out() || len(s.Node.Join) == 0 && s.Node.Discover == nil {
+		if !errors.Is(err, entity.ErrNoHost) || !s.mayFindHost() {
 			return err
 		}
 		select {
@@ -78,6 +78,17 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// mayFindHost reports whether a standalone node can become a member without an operator. One with seeds
+// may be the only instance of a service, whose replacement is about to contact it. An evicted one may be
+// about to rejoin, as when it changes sides in a fork.
+func (s *service) mayFindHost() bool {
+	if s.node.Evicted() {
+		return s.Node.Eviction.Readmit
+	}
+	hasSeeds := len(s.Node.Join) > 0 || s.Node.Discover != nil
+	return hasSeeds && !dismissed(s.node)
 }
 
 // watchDrain logs the progress of a slow drain until ctx ends, so that the operator can start
