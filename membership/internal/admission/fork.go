@@ -239,7 +239,7 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		// If the fork persists, one of the two contests it again.
 		return rule("crossed", Ignore)
 	}
-	// A node compares its upper bound with the other's lower bound, so the larger side never yields.
+	// A node compares its upper bound with the other's lower bound, so the larger side stays unless a count is outdated.
 	own := f.Census(from, nil).Most
 	order := cmp.Or(cmp.Compare(m.Side.Live, own.Live), cmp.Compare(m.Ring.Epoch, f.Ring.Epoch), cmp.Compare(own.First, m.Side.First))
 	switch {
