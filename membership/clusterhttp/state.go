@@ -137,10 +137,14 @@ func (h *Handler) servers() []server {
 	return servers
 }
 
-// internalServer reports whether a server is run by package membership or by package entity, whose
-// servers have names such as "$cart:host".
+// internalServer reports whether a server is run by package membership, service or entity. Those of
+// entity have names such as "$cart:host".
 func internalServer(name string) bool {
-	return name == membership.EndpointName || name == "gossip" || strings.HasPrefix(name, "$") && strings.Contains(name, ":")
+	switch name {
+	case membership.EndpointName, "gossip", "$replica":
+		return true
+	}
+	return strings.HasPrefix(name, "$") && strings.Contains(name, ":")
 }
 
 // brokenPaths returns a sentence about the live members that the node cannot reach
