@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 const (
@@ -69,9 +68,14 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 		refuse(w, errors.New("missing kind: use /api/v1/queue?kind=cart"))
 		return
 	}
-	gateway := h.gatewayOf(r.Context(), kind)
+	gateway, canList := h.gatewayOf(r.Context(), kind)
 	if gateway == "" {
 		replyError(w, http.StatusNotFound, fmt.Errorf("no live member hosts kind %.64q, or has found rows of it", kind))
+		return
+	}
+	if !canList {
+		advice := "no host is running that could list the rows: run clusterluck entity queue " + safeLine(kind)
+		reply(w, queue{Kind: kind, Time: time.Now(), Rows: []queueRow{}, Error: advice})
 		return
 	}
 	admin := entity.Admin{Kernel: h.cluster.Kernel(), Node: gateway}
@@ -79,8 +83,8 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 }
 
 // gatewayOf returns a member that hosts a kind or has measured its queue, preferably this node, or "". It uses
-// the survey, because a drained host is not announced.
-func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string) {
+// the survey, because a drained host is not announced. A replica without kinds can count rows, but not list them.
+func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string, canList bool) {
 	self := h.cluster.ID()
 	o := newOverview(h.surveyor.latest(ctx), h.cluster.Members(), self, h.cluster.Entities())
 	for _, host := range o.hosts[kind] {
@@ -88,7 +92,7 @@ func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string) {
 			id = host.node
 		}
 	}
-	return id
+	return id, slices.ContainsFunc(o.reports, func(r memberReport) bool { return r.Node == id && len(r.Kinds) > 0 })
 }
 
 // A queueCache shares the listings of each kind among all requests. The zero value is ready, and is safe
@@ -149,10 +153,7 @@ func listQueue(admin entity.Admin, kind string) queue {
 	defer cancel()
 	pending, err := admin.Pending(ctx, kind, queueRows)
 	q := queue{Kind: kind, Time: time.Now(), Rows: []queueRow{}, More: len(pending) == queueRows}
-	switch {
-	case errors.Is(err, transport.ErrNoServer): // a replica without kinds has only counted the rows
-		q.Error = "no host is running that could list the rows: run clusterluck entity queue " + safeLine(kind)
-	case err != nil:
+	if err != nil {
 		q.Error = safeLine(err.Error())
 	}
 	for _, p := range pending {
