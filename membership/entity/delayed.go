@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -31,8 +30,5 @@ func (o options) listDelayed(ctx context.Context, limit int) ([]store.Message, e
 		return nil, err
 	}
 	rows, err := o.store.delayed.impl.Delayed(ctx, o.name, limit)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return internalMessages(rows), nil
+	return internalMessages(rows), store.ReadError(err)
 }

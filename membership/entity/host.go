@@ -117,7 +117,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	h := &Host{kind: k.Name, timeout: o.timeout, cluster: c, log: log, closed: make(chan struct{}), mode: m}
 	h.life, h.end = context.WithCancel(context.Background())
 	guard := &actor.Guard{Kind: h.kind, Log: h.log}
-	h.pause = &pause.Switch{Log: log, Router: n.routes.Router(h.kind), Records: m.ownRecords()}
+	h.pause = &pause.Switch{Log: log, Router: n.routes.Router(h.kind), Records: m.stored().records}
 	h.pause.Replica = h.pause.Records != nil && c.State().Registered
 	h.assemble(n, o, wrap(newProgram(k, o, h, guard)), guard)
 	if err := h.listen(n); err != nil {
@@ -134,8 +134,8 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	if len(k.Handlers) > 0 {
 		h.delivery.Go(h.outbox.Run)
 		go h.pause.Run(h.life)
-		go h.mode.format().Follow(h.life, h.log)
-		go h.mode.requests().Sweep(h.life, h.log)
+		go h.mode.stored().format.Follow(h.life, h.log)
+		go h.mode.stored().requests.Sweep(h.life, h.log)
 	}
 	for key := range o.pinned {
 		go h.pool.KeepActive(key)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
@@ -27,14 +26,8 @@ type mode interface {
 	// instance returns the identity that the host announces.
 	instance(a *route.Announcer) protocol.Instance
 
-	// storeID returns the ID of the store that holds the host's messages, or "" if there is none.
-	storeID() string
-
-	// format returns the format of that store, or nil.
-	format() *store.Format
-
-	// requests returns the table of request IDs of that store, or nil.
-	requests() *store.Requests
+	// stored returns the parts that only a kind with handlers has, in store mode.
+	stored() storedParts
 
 	// parts creates the parts. It is called once.
 	parts(t *keys.Table, p code, deliveries delivery.Config) modeParts
@@ -42,11 +35,16 @@ type mode interface {
 	// checker creates the part that checks the host's store. It is called once.
 	checker(h health.Host) health.Checker
 
-	// ownRecords returns the backend of store.OwnKind for a kind with handlers in store mode, or nil.
-	ownRecords() store.Backend
-
 	// addStats adds the statistics that only this mode has.
 	addStats(s *Stats)
+}
+
+// storedParts describes the store that holds a host's messages. It is zero if there is none.
+type storedParts struct {
+	id       string
+	format   *store.Format
+	requests *store.Requests
+	records  store.Backend // of store.OwnKind
 }
 
 type modeParts struct {
@@ -68,8 +66,7 @@ func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, e
 
 // newStoreMode opens the store of a kind. It starts no background work.
 func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*storeMode, error) {
-	m := &storeMode{value: o.store.Store, pollers: &n.pollers, keepRequests: o.keepRequests}
-	m.pages = storePages{o.store, o.name}
+	m := &storeMode{options: o, node: n}
 	timed := func(b store.Backend) store.Backend { return store.WithTimeout(b, o.storeTimeout) }
 	if !o.hasHandlers { // it needs no queue
 		own := &store.OptionalRecords{Backend: timed(swapBackend{o.store, store.OwnKind})}
@@ -81,7 +78,6 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 			m.client.Fence.WatchID(own.Backend, "")
 		}
 		m.checked = health.StoreAccess{Client: m.client, Identity: own, Records: own, Optional: own}
-		m.newOutbox = idleOutbox
 		return m, nil
 	}
 	identity := timed(swapBackend{o.store, store.OwnKind})
@@ -89,7 +85,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	if err != nil {
 		return nil, err
 	}
-	m.storedFormat, err = store.LoadFormat(ctx, identity)
+	m.format, err = store.LoadFormat(ctx, identity)
 	if err != nil {
 		return nil, err
 	}
@@ -103,41 +99,24 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	if o.store.table == nil {
 		wrapper = compat.Locator(o.store.tx.impl.Fetch)
 	}
-	m.requestTable = store.NewRequests(o.store.requests, wrapper, m.client, m.storedFormat)
-	records := timed(txBackend{o.store, store.OwnKind})
-	if err := o.store.checkLeases(ctx, records); err != nil {
+	m.requests = store.NewRequests(o.store.requests, wrapper, m.client, m.format)
+	m.records = timed(txBackend{o.store, store.OwnKind})
+	if err := o.store.checkLeases(ctx, m.records); err != nil {
 		return nil, err
 	}
 	if o.store.leases.err != nil && o.maxAttempts > 0 {
 		return nil, fmt.Errorf("%w: MaxAttempts needs a LeaseStore, but Store is a %T, which is none or has failed the check of its leases",
-			ErrConfig, m.value)
+			ErrConfig, o.store.Store)
 	}
 	q := newQueue(o.store)
 	m.queue = store.NewQueueClient(q, m.client, o.name)
-	m.checked = health.StoreAccess{Client: m.client, Identity: identity, Records: records, Queue: q}
-	m.rows, err = m.openQueue(ctx, o, log)
-	if err != nil {
-		return nil, err
-	}
-	m.newOutbox = func(deliveries delivery.Config, p *queue.Poller) storeOutbox {
-		c := scheduler.Config{Config: deliveries, Queue: m.rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
-		if o.store.admin.err == nil {
-			c.Drop = m.queue.Drop
-		}
-		out := outbox.NewInStore(c, m.queue, records)
-		store.Listen(c.Life, m.value, o.name, out.Wake)
-		return storeOutbox{out, out, out.Sent}
-	}
-	return m, nil
-}
-
-// openQueue opens the stored queue of a kind with handlers.
-func (m *storeMode) openQueue(ctx context.Context, o options, log *slog.Logger) (*queue.Queue, error) {
+	m.checked = health.StoreAccess{Client: m.client, Identity: identity, Records: m.records, Queue: q}
 	c := queue.Config{Kind: o.name, Log: log, Timeout: o.storeTimeout, Client: m.queue, Table: o.store.table, Lacks: o.store.warning()}
 	if o.store.leases.err == nil {
 		c.Leases = leases{o.store.leases.impl}
 	}
-	return compat.OpenQueue(ctx, c, compat.ErrorLog{Records: m.checked.Records, Client: m.client})
+	m.rows, err = compat.OpenQueue(ctx, c, compat.ErrorLog{Records: m.records, Client: m.client})
+	return m, err
 }
 
 // newStoreClient returns a client of b, which is a backend of s.
@@ -155,11 +134,7 @@ func (memoryMode) instance(a *route.Announcer) protocol.Instance {
 	return a.NewInstance(protocol.Memory, "")
 }
 
-func (memoryMode) storeID() string { return "" }
-
-func (memoryMode) format() *store.Format { return nil }
-
-func (memoryMode) requests() *store.Requests { return nil }
+func (memoryMode) stored() storedParts { return storedParts{} }
 
 func (memoryMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeParts {
 	out := memory.New(deliveries)
@@ -175,60 +150,34 @@ func (memoryMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeP
 
 func (memoryMode) checker(health.Host) health.Checker { return health.None{} }
 
-func (memoryMode) ownRecords() store.Backend { return nil }
-
 func (memoryMode) addStats(*Stats) {}
 
 type storeMode struct {
-	value     Store // as the kind has it
-	pages     storePages
-	pollers   *queue.Pollers
-	client    *store.Client
-	queue     *store.QueueClient // nil for a kind without handlers
-	rows      *queue.Queue       // nil for a kind without handlers
-	checked   health.StoreAccess
-	id        string // of the store; empty for a kind without handlers
-	newOutbox func(delivery.Config, *queue.Poller) storeOutbox
-	commits   *commit.InStore
-	monitor   *health.Monitor
-
-	keepRequests time.Duration
-	requestTable *store.Requests // nil for a kind without handlers
-	storedFormat *store.Format   // nil for a kind without handlers
-}
-
-// A storeOutbox holds the roles of the outbox in store mode.
-type storeOutbox struct {
-	outbox    outbox.Outbox
-	scheduler outbox.Scheduler
-	sent      func([]store.Message)
-}
-
-// idleOutbox returns the outbox of a kind that has neither messages nor alarms.
-func idleOutbox(c delivery.Config, _ *queue.Poller) storeOutbox {
-	return storeOutbox{memory.New(c), outbox.NoScheduler{}, func([]store.Message) {}}
+	storedParts
+	options options
+	node    *node
+	client  *store.Client
+	queue   *store.QueueClient // nil for a kind without handlers
+	rows    *queue.Queue       // nil for a kind without handlers
+	checked health.StoreAccess
+	commits *commit.InStore
+	monitor *health.Monitor
 }
 
 func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
 	return a.NewInstance(protocol.Stored, m.id)
 }
 
-func (m *storeMode) format() *store.Format { return m.storedFormat }
-
-func (m *storeMode) requests() *store.Requests { return m.requestTable }
-
-func (m *storeMode) storeID() string { return m.id }
+func (m *storeMode) stored() storedParts { return m.storedParts }
 
 func (m *storeMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeParts {
-	// A kind without handlers joins too, because the polls of other kinds save it its probes.
-	poller := m.pollers.Join(deliveries.Life, m.value, m.client)
-	own := m.newOutbox(deliveries, poller)
-	out := outbox.NewAdopting(own.outbox, deliveries)
+	own, rows, sent := m.newOutbox(deliveries)
+	out := outbox.NewAdopting(own, deliveries)
 	sharing := &sharingDetector{cluster: deliveries.Routes.Router(deliveries.Kind).Cluster(), log: deliveries.Log}
 	m.commits = &commit.InStore{
 		Life: deliveries.Life, Kind: deliveries.Kind, Client: m.client, StoreID: m.id,
-		KeepRequests: m.keepRequests, Requests: m.requestTable,
-		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: own.sent,
+		KeepRequests: m.options.keepRequests, Requests: m.requests,
+		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: sent,
 		Conflicted: sharing.noteConflict,
 		Epoch: func() context.Context {
 			epoch, _ := t.Current()
@@ -238,11 +187,28 @@ func (m *storeMode) parts(t *keys.Table, p code, deliveries delivery.Config) mod
 	return modeParts{
 		commits:     m.commits,
 		outbox:      out,
-		scheduler:   own.scheduler,
+		scheduler:   rows,
 		messages:    out.Adopted,
 		destination: handoff.InStore{Life: deliveries.Life, Store: m.client, Table: t, Program: p, Log: deliveries.Log},
-		states:      admin.InStore{Store: m.client, Table: t, Pages: m.pages, Requests: m.requestTable},
+		states:      admin.InStore{Store: m.client, Table: t, Pages: storePages{m.options.store, m.options.name}, Requests: m.requests},
 	}
+}
+
+// newOutbox returns the host's outbox, its scheduler, and the function that passes them the messages of a commit.
+func (m *storeMode) newOutbox(deliveries delivery.Config) (outbox.Outbox, outbox.Scheduler, func([]store.Message)) {
+	s := m.options.store
+	// A kind without handlers joins too, because the polls of other kinds save it its probes.
+	poller := m.node.pollers.Join(deliveries.Life, s.Store, m.client)
+	if !m.options.hasHandlers {
+		return memory.New(deliveries), outbox.NoScheduler{}, func([]store.Message) {}
+	}
+	c := scheduler.Config{Config: deliveries, Queue: m.rows, Poller: poller, Turnstile: &m.node.suspects, Outcomes: m.client.Outcomes, StoreID: m.id}
+	if s.admin.err == nil {
+		c.Drop = m.queue.Drop
+	}
+	out := outbox.NewInStore(c, m.queue, m.records)
+	store.Listen(c.Life, s.Store, c.Kind, out.Wake)
+	return out, out, out.Sent
 }
 
 func (m *storeMode) checker(h health.Host) health.Checker {
@@ -250,17 +216,10 @@ func (m *storeMode) checker(h health.Host) health.Checker {
 	return m.monitor
 }
 
-func (m *storeMode) ownRecords() store.Backend {
-	if m.queue == nil {
-		return nil
-	}
-	return m.checked.Records
-}
-
 func (m *storeMode) addStats(s *Stats) {
 	s.Store = true
-	s.StoreFormat = m.storedFormat.Name()
-	s.NoRequestTable = m.requestTable.Missing()
+	s.StoreFormat = m.format.Name()
+	s.NoRequestTable = m.requests.Missing()
 	s.Commits = m.client.Commits()
 	s.Conflicts = m.commits.Conflicts()
 

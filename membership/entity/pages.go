@@ -39,10 +39,7 @@ func (p storePages) Purge(ctx context.Context, cursor string, age time.Duration)
 		return 0, "", p.purger.err
 	}
 	purged, next, err := p.purger.impl.Purge(ctx, p.kind, cursor, age)
-	if err != nil {
-		return 0, "", fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return purged, next, nil
+	return purged, next, store.ReadError(err)
 }
 
 func (p storePages) EnableDocuments(ctx context.Context) error {
@@ -58,13 +55,13 @@ func (p storePages) Records(ctx context.Context, cursor string, visit func(kind,
 	}
 	page, next, err := p.bulk.impl.ReadRecords(ctx, cursor)
 	if err != nil {
-		return "", fmt.Errorf("%w: %v", ErrStore, err)
+		return "", store.ReadError(err)
 	}
 	for _, r := range page {
 		if p.bulk.inherited && p.tx.err == nil { // the wrapper may translate the states, as by encrypting them
 			r.Record, err = p.tx.impl.Fetch(ctx, r.Kind, r.Key)
 			if err != nil {
-				return "", fmt.Errorf("%w: %v", ErrStore, err)
+				return "", store.ReadError(err)
 			}
 		}
 		visit(r.Kind, r.Key, store.Record(r.Record))
@@ -77,10 +74,7 @@ func (p storePages) Queue(ctx context.Context, cursor string) ([]store.Message, 
 		return nil, "", p.bulk.err
 	}
 	rows, next, err := p.bulk.impl.ReadQueue(ctx, cursor)
-	if err != nil {
-		return nil, "", fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return internalMessages(rows), next, nil
+	return internalMessages(rows), next, store.ReadError(err)
 }
 
 func (p storePages) WriteQueue(ctx context.Context, messages []store.Message) error {
@@ -91,8 +85,5 @@ func (p storePages) WriteQueue(ctx context.Context, messages []store.Message) er
 	for _, m := range messages {
 		rows.Queue = append(rows.Queue, Message(m))
 	}
-	if err := p.bulk.impl.WriteRows(ctx, rows); err != nil {
-		return fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
-	}
-	return nil
+	return store.WriteError(p.bulk.impl.WriteRows(ctx, rows))
 }

@@ -47,8 +47,8 @@ func newProgram[S any](k Kind[S], o options, h *Host, guard *actor.Guard) *progr
 	k.Handlers = slices.Clone(k.Handlers)
 	p := &program[S]{
 		kind: k, pinned: o.pinned, maxState: o.maxState, guard: guard,
-		cluster: h.cluster, pause: h.pause, routes: nodeOf(h.cluster).routes, storeID: h.mode.storeID(),
-		store: o.store, format: h.mode.format(),
+		cluster: h.cluster, pause: h.pause, routes: nodeOf(h.cluster).routes, storeID: h.mode.stored().id,
+		store: o.store, format: h.mode.stored().format,
 	}
 	for _, handler := range k.Handlers {
 		if handler.isAlarm() {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -46,8 +47,5 @@ func (o options) listKeys(ctx context.Context, at admin.Position, limit int) (ke
 			keys = append(keys, admin.NewState{Key: []byte(d.Key)})
 		}
 	}
-	if err != nil {
-		return nil, "", fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return keys, next, nil
+	return keys, next, store.ReadError(err)
 }

@@ -87,7 +87,7 @@ func (a StoreAdmin) oldFormat(ctx context.Context) (*store.Format, error) {
 	records := store.WithTimeout(swapBackend{a.Store, store.OwnKind}, store.DefaultTimeout)
 	id, err := store.ReadID(ctx, records)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrStore, err)
+		return nil, store.ReadError(err)
 	}
 	if err := id.Usable(); err != nil || id.Name == "" { // the first host will choose the current format
 		return nil, err
@@ -178,8 +178,8 @@ func (a StoreAdmin) open(ctx context.Context, kind string) (admin.Direct, error)
 		return admin.Direct{}, err
 	}
 	return admin.Direct{
-		States: m.client, Requests: m.requestTable, Pages: m.pages,
-		Queue: m.rows, Client: m.queue, Records: m.ownRecords(), Delayed: o.listDelayed,
+		States: m.client, Requests: m.requests, Pages: storePages{o.store, kind},
+		Queue: m.rows, Client: m.queue, Records: m.records, Delayed: o.listDelayed,
 		CheckKind: a.checkKind, Replicas: a.replicas,
 	}, nil
 }
@@ -203,7 +203,7 @@ func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
 func (a StoreAdmin) replicas(ctx context.Context, kind string) (n int, _ error) {
 	record, _, err := a.Store.Load(ctx, roster.Kind, roster.Key)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %v", ErrStore, err)
+		return 0, store.ReadError(err)
 	}
 	for _, e := range roster.Parse(record).Entries {
 		if slices.Contains(e.Kinds, kind) {
@@ -221,7 +221,7 @@ func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
 	s := examine(a.Store)
 	if l := s.leases.impl; l != nil {
 		if kinds, err = l.Kinds(ctx); err != nil {
-			return nil, fmt.Errorf("%w: %v", ErrStore, err)
+			return nil, store.ReadError(err)
 		}
 	}
 	err = admin.ScanStore(ctx, storePages{s, store.OwnKind}, func(key string, state []byte) bool {

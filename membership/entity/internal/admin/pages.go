@@ -126,7 +126,7 @@ func (h *Host) pages() (Pages, error) {
 		return nil, protocol.ErrNotHosted
 	}
 	if err := stored.Store.Fence.Err(); err != nil {
-		return nil, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+		return nil, store.ReadError(err)
 	}
 	return stored.Pages, nil
 }

@@ -130,9 +130,7 @@ func (l ErrorLog) fetchAll(ctx context.Context, keys []string) (_ map[string]err
 }
 
 func (l ErrorLog) fetch(ctx context.Context, key string) (errorRecord, error) {
-	ctx, cancel := context.WithTimeout(ctx, store.TimeoutOf(l.Records))
-	defer cancel()
-	stored, err := l.Records.Fetch(ctx, key)
+	stored, err := store.Limited(l.Records).Fetch(ctx, key)
 	if err != nil {
 		return errorRecord{}, err
 	}
@@ -152,9 +150,7 @@ func (l ErrorLog) commit(ctx context.Context, key string, r errorRecord) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, store.TimeoutOf(l.Records))
-	defer cancel()
-	_, err = l.Records.Commit(ctx, store.Commit{Key: key, Old: r.version, State: state})
+	_, err = store.Limited(l.Records).Commit(ctx, store.Commit{Key: key, Old: r.version, State: state})
 	return err
 }
 

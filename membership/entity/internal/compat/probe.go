@@ -25,7 +25,7 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 	deadline := time.Now().Add(store.TimeoutOf(b))
 	unavailable := false
 	for try := 1; ; try++ {
-		marks, err := probeLeases(ctx, store.LimitedBackend{Backend: b, Limit: store.TimeoutOf(b)}, l)
+		marks, err := probeLeases(ctx, store.Limited(b), l)
 
 		// Other errors alone may mean that the store rejects the check, and then waiting only delays the start.
 		unavailable = unavailable || errors.Is(err, protocol.ErrStore)

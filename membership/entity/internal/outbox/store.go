@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -79,7 +78,7 @@ func (o *InStore) Sent(messages []store.Message) {
 func MeasureKind(ctx context.Context, q *queue.Queue, records store.Backend, kind string) (membership.EntityStats, error) {
 	b, err := q.MeasureKind(ctx, kind)
 	if err != nil {
-		return membership.EntityStats{}, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+		return membership.EntityStats{}, store.ReadError(err)
 	}
 	decision, err := store.ReadPause(ctx, records, kind)
 	return membership.EntityStats{

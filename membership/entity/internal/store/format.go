@@ -107,7 +107,7 @@ func CopyFormat(ctx context.Context, from, to Backend, source ID) error {
 }
 
 func readFormat(ctx context.Context, b Backend) (Record, error) {
-	r, err := Within(ctx, TimeoutOf(b), func(ctx context.Context) (Record, error) { return b.Fetch(ctx, formatKey) })
+	r, err := Limited(b).Fetch(ctx, formatKey)
 	if err != nil {
 		return r, fmt.Errorf("%w: cannot read the format of the Store: %w", protocol.ErrStore, err)
 	}
@@ -124,9 +124,7 @@ func writeFormat(ctx context.Context, b Backend, format string) error {
 		if err != nil || string(r.State) == format {
 			return err
 		}
-		_, err = Within(ctx, TimeoutOf(b), func(ctx context.Context) (uint64, error) {
-			return b.Commit(ctx, Commit{Key: formatKey, Old: r.Version, State: []byte(format)})
-		})
+		_, err = Limited(b).Commit(ctx, Commit{Key: formatKey, Old: r.Version, State: []byte(format)})
 		switch {
 		case err == nil:
 			return nil

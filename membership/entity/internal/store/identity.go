@@ -71,7 +71,7 @@ func newID() string { return rand.Text()[:idLen] }
 
 // ReadID returns the ID of a store, without creating one.
 func ReadID(ctx context.Context, b Backend) (ID, error) {
-	r, err := Within(ctx, TimeoutOf(b), func(ctx context.Context) (Record, error) { return b.Fetch(ctx, IDKey) })
+	r, err := Limited(b).Fetch(ctx, IDKey)
 	return parseID(string(r.State), r.Version), err
 }
 
@@ -136,9 +136,7 @@ func (id ID) create(ctx context.Context, b Backend) (ID, error) {
 }
 
 func (id ID) replace(ctx context.Context, b Backend, state string) (ID, error) {
-	version, err := Within(ctx, TimeoutOf(b), func(ctx context.Context) (uint64, error) {
-		return b.Commit(ctx, Commit{Key: IDKey, Old: id.version, State: []byte(state)})
-	})
+	version, err := Limited(b).Commit(ctx, Commit{Key: IDKey, Old: id.version, State: []byte(state)})
 	return parseID(state, version), err
 }
 

@@ -126,56 +126,55 @@ type intercepted struct {
 }
 
 func (t intercepted) Check(ctx context.Context) (lacks string, err error) {
-	err = t.around(ctx, "Check", func(ctx context.Context) (_ int, err error) {
-		lacks, err = t.table.Check(ctx)
-		return 0, err
-	})
-	return lacks, err
+	return interceptValue(ctx, t.around, "Check", t.table.Check)
 }
 
-func (t intercepted) Scheduled(ctx context.Context, q ScheduledQuery) (rows []Row, now time.Time, err error) {
-	rows, err = t.read(ctx, "Scheduled", func(ctx context.Context) (rows []Row, err error) {
-		rows, now, err = t.table.Scheduled(ctx, q)
-		return rows, err
-	})
-	return rows, now, err
+func (t intercepted) Scheduled(ctx context.Context, q ScheduledQuery) ([]Row, time.Time, error) {
+	return interceptQuery(ctx, t.around, "Scheduled", t.table.Scheduled, q)
 }
 
-func (t intercepted) Ready(ctx context.Context, q ReadyQuery) (rows []Row, now time.Time, err error) {
-	rows, err = t.read(ctx, "Ready", func(ctx context.Context) (rows []Row, err error) {
-		rows, now, err = t.table.Ready(ctx, q)
-		return rows, err
-	})
-	return rows, now, err
+func (t intercepted) Ready(ctx context.Context, q ReadyQuery) ([]Row, time.Time, error) {
+	return interceptQuery(ctx, t.around, "Ready", t.table.Ready, q)
 }
 
-func (t intercepted) Held(ctx context.Context, q HeldQuery) (rows []Row, now time.Time, err error) {
-	rows, err = t.read(ctx, "Held", func(ctx context.Context) (rows []Row, err error) {
-		rows, now, err = t.table.Held(ctx, q)
-		return rows, err
-	})
-	return rows, now, err
+func (t intercepted) Held(ctx context.Context, q HeldQuery) ([]Row, time.Time, error) {
+	return interceptQuery(ctx, t.around, "Held", t.table.Held, q)
 }
 
 func (t intercepted) Change(ctx context.Context, changes []Change) ([]Row, error) {
-	return t.read(ctx, "Change", func(ctx context.Context) ([]Row, error) { return t.table.Change(ctx, changes) })
+	return interceptRows(ctx, t.around, "Change", func(ctx context.Context) ([]Row, error) { return t.table.Change(ctx, changes) })
 }
 
 func (t intercepted) List(ctx context.Context, kind string, limit int) ([]Row, error) {
-	return t.read(ctx, "List", func(ctx context.Context) ([]Row, error) { return t.table.List(ctx, kind, limit) })
+	return interceptRows(ctx, t.around, "List", func(ctx context.Context) ([]Row, error) { return t.table.List(ctx, kind, limit) })
 }
 
-func (t intercepted) Measure(ctx context.Context, kind string) (b Backlog, err error) {
-	err = t.around(ctx, "Measure", func(ctx context.Context) (_ int, err error) {
-		b, err = t.table.Measure(ctx, kind)
+func (t intercepted) Measure(ctx context.Context, kind string) (Backlog, error) {
+	return interceptValue(ctx, t.around, "Measure", func(ctx context.Context) (Backlog, error) { return t.table.Measure(ctx, kind) })
+}
+
+// interceptQuery intercepts a call that returns headers and the store's time.
+func interceptQuery[Q any](ctx context.Context, around Interceptor, op string,
+	call func(context.Context, Q) ([]Row, time.Time, error), q Q) (rows []Row, now time.Time, err error) {
+	rows, err = interceptRows(ctx, around, op, func(ctx context.Context) (rows []Row, err error) {
+		rows, now, err = call(ctx, q)
+		return rows, err
+	})
+	return rows, now, err
+}
+
+// interceptValue intercepts a call that returns no rows.
+func interceptValue[T any](ctx context.Context, around Interceptor, op string, call func(context.Context) (T, error)) (value T, err error) {
+	err = around(ctx, op, func(ctx context.Context) (_ int, err error) {
+		value, err = call(ctx)
 		return 0, err
 	})
-	return b, err
+	return value, err
 }
 
-// read intercepts a call that returns rows.
-func (t intercepted) read(ctx context.Context, op string, call func(context.Context) ([]Row, error)) (rows []Row, err error) {
-	err = t.around(ctx, op, func(ctx context.Context) (_ int, err error) {
+// interceptRows intercepts a call that returns rows.
+func interceptRows[R any](ctx context.Context, around Interceptor, op string, call func(context.Context) ([]R, error)) (rows []R, err error) {
+	err = around(ctx, op, func(ctx context.Context) (_ int, err error) {
 		rows, err = call(ctx)
 		return len(rows), err
 	})

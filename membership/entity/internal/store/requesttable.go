@@ -85,11 +85,7 @@ type interceptedRequests struct {
 }
 
 func (t interceptedRequests) Read(ctx context.Context, q RequestQuery) (rows []Request, err error) {
-	err = t.around(ctx, "ReadRequests", func(ctx context.Context) (_ int, err error) {
-		rows, err = t.RequestTable.Read(ctx, q)
-		return len(rows), err
-	})
-	return rows, err
+	return interceptRows(ctx, t.around, "ReadRequests", func(ctx context.Context) ([]Request, error) { return t.RequestTable.Read(ctx, q) })
 }
 
 func (t interceptedRequests) Write(ctx context.Context, kind, key string, rows []Request) error {
@@ -105,9 +101,5 @@ func (t interceptedRequests) Erase(ctx context.Context, kind, key string, e Eras
 }
 
 func (t interceptedRequests) Expire(ctx context.Context, before AlarmTime) (deleted int, err error) {
-	err = t.around(ctx, "ExpireRequests", func(ctx context.Context) (_ int, err error) {
-		deleted, err = t.RequestTable.Expire(ctx, before)
-		return 0, err
-	})
-	return deleted, err
+	return interceptValue(ctx, t.around, "ExpireRequests", func(ctx context.Context) (int, error) { return t.RequestTable.Expire(ctx, before) })
 }

@@ -51,6 +51,9 @@ func RaisedTimeout(ctx context.Context) time.Duration {
 // probe would reject a store that serves each of them in time.
 func ForProbes(b Backend) Backend { return LimitedBackend{b, ProbeTimeoutOf(b)} }
 
+// Limited returns b with [TimeoutOf] as the limit of each read and write.
+func Limited(b Backend) LimitedBackend { return LimitedBackend{b, TimeoutOf(b)} }
+
 // A LimitedBackend limits the time of each Fetch and Commit.
 type LimitedBackend struct {
 	Backend

@@ -89,22 +89,23 @@ func (x *Dispatcher) SavedErrors(context.Context, []store.Row) map[string]store.
 
 // Retry implements outbox.Outbox.
 func (x *Dispatcher) Retry(_ context.Context, id string, _ bool) (bool, error) {
-	return x.retryMessage(id) || x.Schedule.Retry(id), nil
+	return x.repair(id, x.retryLocked) || x.Schedule.Retry(id), nil
 }
 
 // Drop implements outbox.Outbox.
 func (x *Dispatcher) Drop(_ context.Context, id string, _ bool) (bool, error) {
-	return x.dropMessage(id) || x.Schedule.Drop(id), nil
+	return x.repair(id, x.dropLocked) || x.Schedule.Drop(id), nil
 }
 
-func (x *Dispatcher) retryMessage(id string) bool {
+// repair changes the message with the given ID under the lock, and reports whether it exists.
+func (x *Dispatcher) repair(id string, change func(*Delivery)) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	d := x.messageLocked(id)
 	if d == nil {
 		return false
 	}
-	x.retryLocked(d)
+	change(d)
 	return true
 }
 
@@ -132,17 +133,6 @@ func (x *Dispatcher) retryLocked(d *Delivery) {
 	if d.Timer != nil && d.Timer.Stop() {
 		x.startLocked(d.Pool.Push(d))
 	}
-}
-
-func (x *Dispatcher) dropMessage(id string) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	d := x.messageLocked(id)
-	if d == nil {
-		return false
-	}
-	x.dropLocked(d)
-	return true
 }
 
 // dropLocked ends the delivery of a message.

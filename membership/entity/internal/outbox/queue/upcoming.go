@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -73,14 +72,14 @@ func (q *Queue) RetryFailed(ctx context.Context) (n int, _ error) {
 	retries := make(map[string]store.QueueChange)
 	for _, query := range []store.QueueQuery{{Kinds: []string{kind}, Within: policy.MaxBackoff}, store.ParkedQuery(kind)} {
 		if err := q.addRetries(ctx, query, retries); err != nil {
-			return 0, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+			return 0, store.ReadError(err)
 		}
 	}
 	for batch := range slices.Chunk(slices.Collect(maps.Values(retries)), MaxChanges) {
 		rows, err := q.leases.Reschedule(ctx, batch)
 		n += len(rows)
 		if err != nil {
-			return n, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
+			return n, store.WriteError(err)
 		}
 	}
 	return n, nil
