@@ -60,10 +60,12 @@ type LimitedBackend struct {
 	Limit time.Duration
 }
 
+// Fetch implements [Backend].
 func (b LimitedBackend) Fetch(ctx context.Context, key string) (Record, error) {
 	return Within(ctx, b.Limit, func(ctx context.Context) (Record, error) { return b.Backend.Fetch(ctx, key) })
 }
 
+// Commit implements [Backend].
 func (b LimitedBackend) Commit(ctx context.Context, c Commit) (uint64, error) {
 	return Within(ctx, b.Limit, func(ctx context.Context) (uint64, error) { return b.Backend.Commit(ctx, c) })
 }

@@ -21,7 +21,9 @@ const (
 	Overlap = time.Second
 
 	// A read without a floor follows the last after fullSpacing times its cost, or MaxFullInterval.
-	fullSpacing     = 50
+	fullSpacing = 50
+
+	// MaxFullInterval is the longest time between two reads without a floor.
 	MaxFullInterval = 10 * time.Second
 )
 
