@@ -10,7 +10,7 @@ import (
 const PollMax = 100 * time.Millisecond
 
 // A Backoff is the current delay of an exponential backoff with jitter, for polling. The zero value
-// starts at about a millisecond. Failed messages and alarms have their own, in package outbox.
+// starts at about a millisecond. Failed messages and alarms have their own, in outbox/policy/backoff.go.
 type Backoff time.Duration
 
 // Wait blocks for the next delay, of at most limit, or until wake is closed. It reports false if

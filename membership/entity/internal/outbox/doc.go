@@ -8,5 +8,9 @@
 //   - Package delivery has the parts that both modes share.
 //   - Package policy decides how many rows a host takes, and when a row runs again.
 //
+// A message waits in the store's table or in a task at its key's owner, and in memory mode at its sender. It runs
+// again whenever a run does not commit: policy/failure.go classifies the errors, and scheduler/suspects.go handles
+// a crash. policy/backoff.go alone sets the delays, except in a store without leases, which has its own.
+//
 // All types are safe for concurrent use.
 package outbox

@@ -171,6 +171,8 @@ func (s *Schedule) Restore(key string, at store.AlarmTime, b protocol.AlarmBacko
 	}
 	a.parked = b.Wait == protocol.ParkedWait
 	if !a.parked {
+		// A handoff carries no status, and its format is fixed. Only a RetryAfter waits longer than any backoff. A
+		// shorter one keeps its time too, but is listed as failed or waiting until then.
 		a.postponed = b.Wait > policy.MaxMemoryBackoff
 		s.pushLocked(a)
 	}

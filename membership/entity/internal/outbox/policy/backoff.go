@@ -27,8 +27,8 @@ const (
 	maxMemoryDelay    = 24 * time.Second
 )
 
-// A Backoff is the retry state of one message or alarm. A message's is guarded by Dispatcher.mu,
-// and an alarm's by Schedule.mu.
+// A Backoff is the retry state of one message or alarm in memory mode; a stored row has [StoreDelay] instead. A
+// message's is guarded by the lock of memory.Dispatcher, and an alarm's by that of delivery.Schedule.
 type Backoff struct {
 	Failures int
 	delay    time.Duration // after the last delivery, without jitter

@@ -28,7 +28,7 @@ type Verdict struct {
 	Delay             time.Duration // 0 for a parked row
 	Failures, Crashes int
 
-	// Punctual is that of store.Change.
+	// Punctual forbids the queue to lengthen Delay, to which it may otherwise add up to a second.
 	Punctual bool
 }
 
