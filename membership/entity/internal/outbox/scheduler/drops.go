@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
@@ -70,10 +71,19 @@ func (s *Scheduler) ForgetMessages(key string) {
 
 // Recall is like [Scheduler.Forget] for all rows, because an operator who cannot reach this host may have
 // deleted any of them.
+//
+// The row of a new message is not due yet, so the queue would offer it only after two seconds. Such a message
+// goes back to the inbox instead, and runs as soon as a lease has proved that it exists.
 func (s *Scheduler) Recall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.drops[allRows] = s.newDropLocked()
+	for _, serial := range slices.Sorted(maps.Keys(s.tasks)) {
+		if t := s.tasks[serial]; !t.started() && !t.leased() {
+			s.inbox.remove(t.ID) // a repeated notice may have added it
+			s.inbox.add(&task{Message: t.Message, added: t.added})
+		}
+	}
 	s.releaseWaitingLocked(func(*task) bool { return true })
 }
 
