@@ -111,6 +111,8 @@ type chore struct {
 	Key    string
 	Work   time.Duration
 	Due    time.Time // of an alarm
+
+	Endless bool // the alarm continues in batches, each of which takes Work
 }
 
 type choreList struct {
@@ -130,6 +132,7 @@ type replicaSchedule struct {
 	started int            // replicas
 	load    sync.WaitGroup // the callers
 	drains  sync.WaitGroup
+	batches atomic.Int64 // that endless alarms have begun
 
 	mu       sync.Mutex
 	serving  []*scheduledReplica // which the load balancer uses, oldest first
@@ -314,6 +317,12 @@ func (s *replicaSchedule) kind(store entity.Store) entity.Kind[choreList] {
 		}),
 		countedAlarm(s.runs, doChore.Kind, nextDue, func(ctx context.Context, tx *choreTx) error {
 			c := tx.State.Planned[0]
+			if c.Endless {
+				s.batches.Add(1)
+				tx.State.Touches++
+				tx.Continue()
+				return spend(ctx, c.Work)
+			}
 			tx.State.Planned = tx.State.Planned[1:]
 			return s.do(ctx, tx, c)
 		}),

@@ -125,7 +125,7 @@ func (a StoreAdmin) RetryAll(ctx context.Context, kind string) (int, error) {
 
 // Drop is like [Admin.Drop]. It can take a second, after which no replica of package service starts the handler.
 // Any other host that has already taken the row may still start it, unless the kind is paused. The handler of a
-// message then cannot commit.
+// message then cannot commit. Neither can that of an alarm which is still running, so its batches end.
 func (a StoreAdmin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err

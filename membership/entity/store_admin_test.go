@@ -145,3 +145,60 @@ func TestStoreAdminStopsAMessageThatAReplicaHasTaken(t *testing.T) {
 		})
 	}
 }
+
+// The commit of the running batch would write the alarm's row again.
+func TestStoreAdminDropEndsTheBatchesOfAnAlarm(t *testing.T) {
+	for _, network := range []string{"connected", "declared"} {
+		for _, batch := range []time.Duration{0, 10 * time.Millisecond, 300 * time.Millisecond, 4 * time.Second} {
+			t.Run(network+"/"+batch.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newReplicaSchedule(t, 1, network)
+					s.join()
+					s.join()
+					elapse(noticeTime)
+					link := s.store.link()
+					link.latency.Store(int64(3 * time.Millisecond))
+					ctx, direct := t.Context(), entity.StoreAdmin{Store: link}
+					for range 3 { // an alarm for another time runs again
+						before := s.batches.Load()
+						alarm := chore{Work: batch, Due: time.Now(), Endless: true}
+						testenv.Must(planChores.Call(ctx, s.replicas()[0].Node(), "k", []chore{alarm}))
+						elapse(1050 * time.Millisecond)
+						row := testenv.Must(direct.Pending(ctx, doChore.Kind, 1))[0]
+						found, err := direct.Drop(ctx, doChore.Kind, row.ID)
+						begun := s.batches.Load()
+						if !found || err != nil || begun == before {
+							t.Fatalf("Drop = %t, %v after %d batches", found, err, begun-before)
+						}
+						elapse(15 * time.Second)
+						if more := s.batches.Load() - begun; more > 0 {
+							t.Fatalf("the dropped alarm began %d more batches", more)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// A replica takes any change of the pause for a recall, and an idle one notices it only with its next message.
+func TestRecallDelaysNoNewMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newReplicaSchedule(t, 1, "connected")
+		s.join()
+		elapse(noticeTime)
+		ctx, direct := t.Context(), entity.StoreAdmin{Store: s.store}
+		if err := errors.Join(direct.Pause(ctx, doChore.Kind), direct.Resume(ctx, doChore.Kind)); err != nil {
+			t.Fatal(err)
+		}
+		elapse(time.Minute)
+		for i := range 5 {
+			testenv.Must(forwardChore.Call(ctx, s.replicas()[0].Node(), "sender", s.newChore("k", 0)))
+			elapse(300 * time.Millisecond)
+			if rows := testenv.Must(direct.Pending(ctx, doChore.Kind, 9)); len(rows) > 0 {
+				t.Errorf("%d messages wait 300 ms after message %d was sent", len(rows), i)
+			}
+		}
+		s.runs.check(t, make(map[string]int))
+	})
+}

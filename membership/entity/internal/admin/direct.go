@@ -3,10 +3,8 @@ package admin
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
@@ -86,35 +84,6 @@ func (d Direct) read(ctx context.Context, q Request) (store.Record, error) {
 		err = d.CheckKind(ctx, q.Kind)
 	}
 	return record, err
-}
-
-func (d Direct) drop(ctx context.Context, q Request) (Reply, error) {
-	pending := func(ctx context.Context, limit int) ([]store.Row, error) { return d.Queue.List(ctx, q.Kind, limit) }
-	idleUntil := listings{pending, d.Delayed}.idleUntil(ctx, q.Name)
-	found, err := d.repair(ctx, q, d.Client.Drop)
-	if err != nil || !found {
-		return Reply{Found: found}, err
-	}
-	if time.Now().Before(idleUntil) {
-		return Reply{Found: true, Idle: true}, nil
-	}
-	return Reply{Found: true}, d.recall(ctx, q.Kind)
-}
-
-func (d Direct) dropMessages(ctx context.Context, q Request) (int, error) {
-	count, err := d.Client.DropMessages(ctx, q.Kind, string(q.Key))
-	if err != nil || count == 0 {
-		return count, err
-	}
-	return count, d.recall(ctx, q.Kind)
-}
-
-// recall follows the deletion of rows, and returns once no replica starts them any more.
-func (d Direct) recall(ctx context.Context, kind string) error {
-	if replicas, err := d.Replicas(ctx, kind); err == nil && replicas == 0 {
-		return nil
-	}
-	return pause.Recall(ctx, d.Records, kind)
 }
 
 func (d Direct) pending(ctx context.Context, q Request) (list []Pending, _ error) {

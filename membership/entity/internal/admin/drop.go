@@ -27,7 +27,7 @@ func (h *Host) handleDrop(ctx context.Context, q Request) (Reply, error) {
 	if reader {
 		lists.delayed = h.Delayed
 	}
-	idleUntil := lists.idleUntil(ctx, q.Name)
+	_, idleUntil := lists.find(ctx, q.Name)
 	found, err := h.Outbox.Drop(ctx, q.Name, reader)
 	if found && err == nil {
 		h.Log.Warn("an operator dropped an entity message or alarm", "id", q.Name)
@@ -41,9 +41,9 @@ type listings struct {
 	delayed func(ctx context.Context, limit int) ([]store.Message, error) // may be nil
 }
 
-// idleUntil returns the time before which no host takes a parked, postponed or delayed row. It returns the zero
-// time for any other row, and for one that it cannot list: the drop then only needs its confirmations.
-func (l listings) idleUntil(ctx context.Context, id string) time.Time {
+// find returns a pending row, or nil, and the time before which no host takes a parked, postponed or delayed row.
+// That time is zero for any other row, and for one that it cannot list: the drop then only needs its confirmations.
+func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil time.Time) {
 	if deadline, ok := ctx.Deadline(); ok { // a slow listing must leave time for the deletion
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -52,7 +52,7 @@ func (l listings) idleUntil(ctx context.Context, id string) time.Time {
 	for _, limit := range []int{firstRows, MaxRows} {
 		rows, _ := l.pending(ctx, limit)
 		if i := slices.IndexFunc(rows, func(r store.Row) bool { return listedID(r) == id }); i >= 0 {
-			return pendingIdleUntil(rows[i])
+			return &rows[i], pendingIdleUntil(rows[i])
 		}
 		var messages []store.Message
 		if l.delayed != nil {
@@ -60,14 +60,14 @@ func (l listings) idleUntil(ctx context.Context, id string) time.Time {
 		}
 		for _, m := range messages {
 			if m.ID == id && m.Attempts == 0 { // an operator's retry runs a message before its time
-				return m.Due.Add(-policy.Lookahead)
+				return nil, m.Due.Add(-policy.Lookahead)
 			}
 		}
 		if len(rows) < limit && len(messages) < limit {
 			break
 		}
 	}
-	return time.Time{}
+	return nil, time.Time{}
 }
 
 func pendingIdleUntil(r store.Row) time.Time {
