@@ -71,11 +71,20 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	var wait sync.WaitGroup
 	for i := range links {
 		if l := &links[i]; l.Connected && ctx.Err() == nil {
-			wait.Go(func() { l.RoundTrip, _ = c.kernel.Ping(ctx, l.Node) }) // a failure leaves it 0
+			wait.Go(func() { l.RoundTrip = c.roundTrip(ctx, l.Node) })
 		}
 	}
 	wait.Wait()
 	return links
+}
+
+// roundTrip pings a node, and returns 0 only if there is no reply.
+func (c *Cluster) roundTrip(ctx context.Context, node string) time.Duration {
+	rtt, err := c.kernel.Ping(ctx, node)
+	if err != nil {
+		return 0
+	}
+	return max(rtt, time.Nanosecond) // a coarse clock may not have advanced
 }
 
 // A Server holds the message statistics of one of a node's GenServers.

@@ -209,6 +209,7 @@ func (p *pings) fail(err error) {
 // necessary; that time is not included in the result. Pings overtake requests
 // that are waiting to be sent. Ping fails when ctx is done or after
 // Config.CallTimeout, whichever comes first. Every error is a [*RequestError].
+// With a coarse clock, as on Windows, a successful ping can measure 0.
 func (k *Kernel) Ping(ctx context.Context, node string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, k.config.CallTimeout, ErrTimeout)
 	defer cancel()

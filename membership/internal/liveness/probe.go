@@ -130,6 +130,7 @@ func (d *Detector) timeout(p *peer) time.Duration {
 
 // measure adds a round-trip sample to the peer's average and to the overall one.
 func (d *Detector) measure(p *peer, rtt time.Duration) {
+	rtt = max(rtt, time.Nanosecond) // a coarse clock measures 0, which would mean unknown
 	for _, srtt := range []*time.Duration{&p.srtt, &d.srtt} {
 		if *srtt == 0 {
 			*srtt = rtt

@@ -466,6 +466,7 @@ func TestPingRetryDelay(t *testing.T) {
 		rtts []time.Duration
 		want time.Duration
 	}{
+		{"within one tick of a coarse clock", []time.Duration{0}, 50 * time.Millisecond},
 		{"near", []time.Duration{time.Millisecond}, 50 * time.Millisecond},
 		{"far", []time.Duration{100 * time.Millisecond}, 300 * time.Millisecond},
 		{"very far", []time.Duration{400 * time.Millisecond}, 500 * time.Millisecond},
