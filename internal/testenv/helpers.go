@@ -14,6 +14,15 @@ func Must[T any](v T, err error) T {
 	return v
 }
 
+// UseTempDir makes os.TempDir return an empty directory, on every system, in this process and
+// its children. Like [testing.T.Setenv], it cannot be used in a parallel test.
+func UseTempDir(t testing.TB) {
+	t.Helper()
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir) // on Windows
+}
+
 // Eventually polls done until it returns true, and reports whether that happened
 // within limit. It is for tests of other processes, which run in real time.
 func Eventually(limit time.Duration, done func() bool) bool {
