@@ -23,7 +23,7 @@ func TestShortChaosRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	t.Setenv("TMPDIR", t.TempDir())
+	testenv.UseTempDir(t)
 	var runs sync.WaitGroup
 	faults := make([]int, 2)
 	for i, more := range [][]string{nil, {"--loopback"}} {
@@ -46,7 +46,7 @@ func TestShortChaosRun(t *testing.T) {
 	if want := testenv.Size(8, 30, 30); faults[0]+faults[1] < want {
 		t.Errorf("got %d faults, want at least %d in all", faults, want)
 	}
-	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
 	}
 }

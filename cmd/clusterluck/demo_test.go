@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
@@ -21,6 +23,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-test.") {
 		os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
+	cobra.MousetrapHelpText = "" // otherwise every command lists all processes on Windows
 	testenv.Main(m)
 }
 
@@ -79,7 +82,7 @@ func TestDemo(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	t.Setenv("TMPDIR", t.TempDir())
+	testenv.UseTempDir(t)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	r, w := io.Pipe()
@@ -106,13 +109,13 @@ func TestDemo(t *testing.T) {
 		t.Fatalf("exits %d: %s", code, &stderr)
 	}
 	got := regexp.MustCompile(`127\.0\.0\.1:[0-9]+`).ReplaceAllString(stdout.String(), "N")
-	got = regexp.MustCompile(`/\S+/cookie`).ReplaceAllString(got, "FILE")
+	got = regexp.MustCompile(`\S+[/\\]cookie`).ReplaceAllString(got, "FILE")
 	got = strings.ReplaceAll(got, "c 0 ", "c zero ")
 	got = strings.ReplaceAll(withoutNumbers(got), "c zero ", "c 0 ")
 	if got != demoOutput {
 		t.Errorf("printed\n%s\nwant\n%s", &stdout, demoOutput)
 	}
-	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
 	}
 }
@@ -120,7 +123,7 @@ func TestDemo(t *testing.T) {
 // A write to a closed pipe normally kills the process. The demo must still remove the nodes'
 // directories, which contain cookies.
 func TestDemoCleansUpWhenOutputCloses(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	testenv.UseTempDir(t)
 	cmd := exec.Command(os.Args[0], "demo", "--keep")
 	stdout, err := cmd.StdoutPipe()
 	if err == nil {
@@ -134,7 +137,7 @@ func TestDemoCleansUpWhenOutputCloses(t *testing.T) {
 	}
 	_ = stdout.Close()
 	_ = cmd.Wait() // a failure is expected
-	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
 	}
 }

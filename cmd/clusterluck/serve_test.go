@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -26,7 +27,7 @@ func TestServeNeedsNoFlags(t *testing.T) {
 	p := startServe(t, "--port", "0")
 	path := filepath.Join(p.config, "clusterluck", "cookie")
 	info, err := os.Stat(path)
-	if err != nil || info.Mode().Perm() != 0o600 {
+	if err != nil || info.Mode().Perm() != testenv.PrivateMode() {
 		t.Fatalf("the cookie file is %v, %v", info, err)
 	}
 	if stdout, stderr, code := command(t, "", append(p.at(path), "status")...); code != 0 || !strings.Contains(stdout, p.addr) {

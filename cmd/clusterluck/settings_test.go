@@ -76,7 +76,7 @@ func TestContextSelectsNode(t *testing.T) {
 
 	data, err := os.ReadFile(config)
 	info, failed := os.Stat(config)
-	if err != nil || failed != nil || info.Mode().Perm() != 0o600 {
+	if err != nil || failed != nil || info.Mode().Perm() != testenv.PrivateMode() {
 		t.Fatalf("errors %v, %v; mode %v", err, failed, info.Mode())
 	}
 	for _, text := range []string{`"weight": 5`, `"later"`} {

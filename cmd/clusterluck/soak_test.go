@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ func TestShortSoakRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	t.Setenv("TMPDIR", t.TempDir())
+	testenv.UseTempDir(t)
 	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", testenv.Size("2s", "4s", "4s"), "--every", "1500ms")
 	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong replies") || strings.Contains(stdout, ": 0 killed, ") {
 		t.Errorf("exits %d and prints %s%s", code, stdout, stderr)
@@ -31,7 +32,7 @@ func TestShortSoakRun(t *testing.T) {
 // before it runs each process.
 func newSoak(t *testing.T, start func(dir string, cmd *exec.Cmd)) *soak.Run {
 	t.Helper()
-	t.Setenv("TMPDIR", t.TempDir())
+	testenv.UseTempDir(t)
 	s, remove, err := stage.NewTemp()
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +85,11 @@ func TestSoakNoticesCrashes(t *testing.T) {
 	if err := started[1].Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if report, err := r.Soak(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited unexpectedly: signal: killed") {
+	cause := "signal: killed"
+	if runtime.GOOS == "windows" {
+		cause = "exit status 1"
+	}
+	if report, err := r.Soak(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited unexpectedly: "+cause) {
 		t.Errorf("a node has crashed, and it reports %+v, %v", report, err)
 	}
 }

@@ -2,14 +2,18 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"net"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/ring"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -26,7 +30,7 @@ func TestVerbExitCodes(t *testing.T) {
 	}{
 		{"a node that is not there", "get nobody", cli.ExitNotFound, `"message": "'nobody' is not defined in this ring."`, ""},
 		{"an answer that is no", "has nobody", cli.ExitOK, `"data": false`, ""},
-		{"nobody to meet: the node took the command all the same", "meet b 127.0.0.1 1", cli.ExitUnreachable, `"ok": true`, "clusterluck: cannot meet 127.0.0.1:1: connection refused; start a node there"},
+		{"nobody to meet: the node took the command all the same", "meet b 127.0.0.1 1", cli.ExitUnreachable, `"ok": true`, "clusterluck: cannot meet 127.0.0.1:1: " + refusedText(t) + "; start a node there"},
 		{"meeting itself", "meet a 127.0.0.1 1", cli.ExitOK, `"ok": true`, "a node cannot meet itself"},
 		{"removing itself", "remove a 127.0.0.1 1", cli.ExitFailed, `"ok": false`, ""},
 		{"a weight that is too large", "insert b 127.0.0.1 1 -w 70000", cli.ExitUsage, "weight 70000", ""},
@@ -119,4 +123,17 @@ func TestVerbExamplesRun(t *testing.T) {
 			t.Error("the node is still in a ring")
 		}
 	})
+}
+
+// refusedText returns this system's words for a refused connection.
+func refusedText(t *testing.T) string {
+	t.Helper()
+	l := testenv.Must(net.Listen("tcp", "127.0.0.1:0"))
+	l.Close()
+	_, err := net.Dial("tcp", l.Addr().String())
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok {
+		t.Fatalf("a dial of a closed port returned %v", err)
+	}
+	return strings.TrimSuffix(errno.Error(), ".")
 }

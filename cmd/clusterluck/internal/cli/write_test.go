@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -13,7 +14,10 @@ import (
 func TestWriteFileIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	path, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
-	if err := os.Symlink(path, link); err != nil {
+	wantMode, wantEntries := os.FileMode(0o600), 2
+	if runtime.GOOS == "windows" { // a link needs a privilege, and a mode only shows whether the file is read-only
+		link, wantMode, wantEntries = path, 0o666, 1
+	} else if err := os.Symlink(path, link); err != nil {
 		t.Fatal(err)
 	}
 	write := func(text string, err error) func(io.Writer) error {
@@ -36,10 +40,10 @@ func TestWriteFileIsAtomic(t *testing.T) {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(path)
-	if data, failed := os.ReadFile(path); err != nil || failed != nil || string(data) != "new" || info.Mode().Perm() != 0o600 {
+	if data, failed := os.ReadFile(path); err != nil || failed != nil || string(data) != "new" || info.Mode().Perm() != wantMode {
 		t.Errorf("the file has %q and mode %v, errors %v, %v", data, info.Mode(), err, failed)
 	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 2 {
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != wantEntries {
 		t.Errorf("the directory has %v, error %v", entries, err)
 	}
 }

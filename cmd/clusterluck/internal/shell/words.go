@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"runtime"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -8,7 +9,11 @@ import (
 
 // Split splits a line into words as a shell does. Quoted text is one word, and a backslash
 // escapes the next character, except in single quotes. No other character is special.
-func Split(line string) ([]string, error) {
+//
+// On Windows, where it separates the elements of a path, a backslash escapes only a quote.
+func Split(line string) ([]string, error) { return split(line, runtime.GOOS) }
+
+func split(line, system string) ([]string, error) {
 	var (
 		words  []string
 		word   strings.Builder
@@ -16,12 +21,12 @@ func Split(line string) ([]string, error) {
 		inWord bool
 		escape bool
 	)
-	for _, r := range line {
+	for i, r := range line {
 		switch {
 		case escape:
 			word.WriteRune(r)
 			escape = false
-		case r == '\\' && quote != '\'':
+		case r == '\\' && quote != '\'' && escapes(line[i+1:], system):
 			escape, inWord = true, true
 		case quote != 0 && r == quote:
 			quote = 0
@@ -51,9 +56,14 @@ func Split(line string) ([]string, error) {
 	return words, nil
 }
 
+// escapes reports whether a backslash before rest is an escape on the given system.
+func escapes(rest, system string) bool {
+	return system != "windows" || strings.HasPrefix(rest, `"`) || strings.HasPrefix(rest, "'")
+}
+
 // Quote quotes a word, if necessary, so that [Split] returns it unchanged.
 func Quote(word string) string {
-	if !strings.ContainsAny(word, ` '"\`) {
+	if word != "" && !strings.ContainsAny(word, " \t'\"\\") {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

@@ -1,34 +1,44 @@
-package shell_test
+package shell
 
 import (
 	"slices"
 	"testing"
-
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
 )
 
 func TestLinesSplitIntoWords(t *testing.T) {
 	tests := []struct {
-		line string
-		want []string // nil: an error
+		system, line string
+		want         []string // nil: an error
 	}{
-		{"", []string{}},
-		{"  a\tb  ", []string{"a", "b"}},
-		{`'a b' "c 'd'" e\ f ''`, []string{"a b", "c 'd'", "e f", ""}},
-		{`'a\' "b\"c" x'y'z`, []string{`a\`, `b"c`, "xyz"}},
-		{"'a", nil},
-		{`"a\"`, nil},
-		{`a\`, nil},
+		{"linux", "", []string{}},
+		{"linux", "  a\tb  ", []string{"a", "b"}},
+		{"linux", `'a b' "c 'd'" e\ f ''`, []string{"a b", "c 'd'", "e f", ""}},
+		{"linux", `'a\' "b\"c" x'y'z`, []string{`a\`, `b"c`, "xyz"}},
+		{"linux", "'a", nil},
+		{"linux", `"a\"`, nil},
+		{"linux", `a\`, nil},
+		{"windows", `C:\a\b.json "C:\a b\c" \\host\share`, []string{`C:\a\b.json`, `C:\a b\c`, `\\host\share`}},
+		{"windows", `a\ b\`, []string{`a\`, `b\`}},
+		{"windows", `'a\' "b\"c" it\'s`, []string{`a\`, `b"c`, "it's"}},
 	}
 	for _, tt := range tests {
-		words, err := shell.Split(tt.line)
+		words, err := split(tt.line, tt.system)
 		if (err == nil) != (tt.want != nil) || !slices.Equal(words, tt.want) {
-			t.Errorf("%q is split into %q, %v, want %q", tt.line, words, err, tt.want)
+			t.Errorf("on %s, %q is split into %q, %v, want %q", tt.system, tt.line, words, err, tt.want)
 		}
 	}
-	for _, word := range []string{"a", "a b", `it's`, `"\`} {
-		if words, err := shell.Split(shell.Quote(word)); err != nil || !slices.Equal(words, []string{word}) {
-			t.Errorf("%q is quoted as %s, which is %q, %v", word, shell.Quote(word), words, err)
-		}
+}
+
+func FuzzSplitUndoesQuote(f *testing.F) {
+	for _, word := range []string{"a", "a b", "a\tb", "", `it's`, `"\`, `C:\it's\`} {
+		f.Add(word)
 	}
+	f.Fuzz(func(t *testing.T, word string) {
+		word = string([]rune(word)) // a line is UTF-8
+		for _, system := range []string{"linux", "windows"} {
+			if words, err := split(Quote(word), system); err != nil || !slices.Equal(words, []string{word}) {
+				t.Errorf("on %s, %q is quoted as %s, which is %q, %v", system, word, Quote(word), words, err)
+			}
+		}
+	})
 }

@@ -115,7 +115,7 @@ func writeSettings(w io.Writer, lines []settingLine, origin bool) error {
 	}
 	grid := cli.NewGrid(heads...)
 	for _, l := range lines {
-		row := []string{l.Flag, cli.Line(l.Value), cli.Line(string(l.Origin))}
+		row := []string{l.Flag, cli.Message(l.Value), cli.Message(string(l.Origin))} // a Windows path keeps its backslashes
 		grid.Row(row[:len(heads)]...)
 	}
 	_, err := grid.WriteTo(w)

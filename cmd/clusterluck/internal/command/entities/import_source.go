@@ -24,7 +24,7 @@ func openSource(e *app.Env, path string) (*importSource, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &importSource{name: cli.Line(path), input: file, close: file.Close}, nil
+		return &importSource{name: cli.Message(path), input: file, close: file.Close}, nil
 	}
 	if e.Links != nil || cli.IsTerminal(e.Stdin) { // a session reads its commands from there
 		return nil, cli.Usagef("missing export: name its file, or pipe it to the command")

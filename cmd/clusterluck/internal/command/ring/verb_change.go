@@ -104,8 +104,9 @@ func unmet(addr string, err error) error {
 		return cli.Errorf(cli.ExitRefused, "cannot meet %s: the peer closed the connection; give both nodes the same cookie and version, and check any proxy or port forwarder between them", addr)
 	}
 	words := strings.Split(remote.Text, ": ")
+	cause := strings.TrimSuffix(words[len(words)-1], ".") // the errors of Windows are sentences
 	return cli.Errorf(cli.ExitUnreachable, "cannot meet %s: %s; start a node there that has the same cookie, or correct the address",
-		addr, words[len(words)-1])
+		addr, cause)
 }
 
 // leave makes the node leave. It reserves part of the time to find out whether the node is out,

@@ -47,13 +47,13 @@ func Tokens(dir string) ([]uint64, error) {
 	return tokens, nil
 }
 
-// Start serves the counter stored in dir on a node.
-func Start(k genserver.Kernel, dir string) error {
+// Start serves the counter stored in dir on a node. The file stays open until the server is done.
+func Start(k genserver.Kernel, dir string) (*genserver.Server, error) {
 	f, total, err := open(filepath.Join(dir, file))
 	if err != nil {
-		return fmt.Errorf("counter: %w", err)
+		return nil, fmt.Errorf("counter: %w", err)
 	}
-	_, err = genserver.Start(k, Name, func(_ context.Context, s *genserver.Server) error {
+	return genserver.Start(k, Name, func(_ context.Context, s *genserver.Server) error {
 		s.AllowObservers(Total)
 		genserver.Handle(s, Add, func(_ context.Context, _ genserver.From, token uint64) (Count, error) {
 			if err := write(f, token, total); err != nil {
@@ -68,7 +68,6 @@ func Start(k genserver.Kernel, dir string) error {
 		s.OnStop(func(error) { _ = f.Close() }) // every acknowledged write is already synced
 		return nil
 	})
-	return err
 }
 
 // write appends a token to a file that holds total of them. On failure it restores the

@@ -20,7 +20,8 @@ func TestCounterSurvivesRestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := counter.Start(k, dir); err != nil {
+		server, err := counter.Start(k, dir)
+		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range uint64(5) {
@@ -30,6 +31,7 @@ func TestCounterSurvivesRestart(t *testing.T) {
 			}
 		}
 		k.Abort()
+		<-server.Done() // Windows cannot remove an open file
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 		if err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ func start(t *testing.T, dir string) *transport.Kernel {
 		t.Fatal(err)
 	}
 	t.Cleanup(k.Abort)
-	if err := counter.Start(k, dir); err != nil {
+	if _, err := counter.Start(k, dir); err != nil {
 		t.Fatal(err)
 	}
 	return k

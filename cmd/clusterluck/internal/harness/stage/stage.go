@@ -113,7 +113,7 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 		return err
 	}
 	defer c.Close()
-	if err := counter.Start(c.Kernel(), s.Dir); err != nil {
+	if _, err := counter.Start(c.Kernel(), s.Dir); err != nil {
 		return err
 	}
 	if s.Visits {

@@ -3,6 +3,7 @@ package stage_test
 import (
 	"context"
 	"io"
+	"strconv"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
@@ -20,7 +21,7 @@ func TestProcessesEndWithTheirNode(t *testing.T) {
 			}
 			return "", stop.Close()
 		}
-		setup := `{"id": "a", "addr": "127.0.0.1:0", "dir": "` + t.TempDir() + `", "page": true}`
+		setup := `{"id": "a", "addr": "127.0.0.1:0", "dir": ` + strconv.Quote(t.TempDir()) + `, "page": true}`
 		if err := stage.Play(t.Context(), setup, transport.NewCookie(), in, io.Discard, ends); (err != nil) != byItself {
 			t.Errorf("the node closed by itself: %v; Play returned %v", byItself, err)
 		}
