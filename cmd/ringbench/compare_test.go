@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -194,7 +195,11 @@ func TestCompareEscapesResultText(t *testing.T) {
 			t.Errorf("--output %s does not escape the files' text:\n%q", output, stdout)
 		}
 	}
-	if _, stderr := expect(t, 5, "compare old.json \x1b[2J.json"); strings.Contains(stderr, "\x1b") {
+	code := 5
+	if runtime.GOOS == "windows" {
+		code = 2 // the name is invalid, rather than missing
+	}
+	if _, stderr := expect(t, code, "compare old.json \x1b[2J.json"); strings.Contains(stderr, "\x1b") {
 		t.Errorf("the error does not escape the file name: %q", stderr)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/budget"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // open opens an input file, or standard input for "-". It also returns the name to
@@ -19,7 +20,7 @@ func (e *env) open(path string) (in io.ReadCloser, name string, err error) {
 	if path == "-" {
 		return io.NopCloser(e.stdin), "stdin", nil
 	}
-	f, err := os.Open(path)
+	f, err := textfile.Open(path)
 	if err != nil {
 		return nil, path, unreadable(path, err)
 	}

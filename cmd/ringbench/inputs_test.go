@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func TestBadInputs(t *testing.T) {
 		{"gen --keys -", 2, "stdin: no keys: the input is empty"},
 		{"gen --keys bad.gz", 2, "bad.gz: the gzip data is corrupt or truncated"},
 		{"gen --keys cut.gz", 2, "the gzip data is corrupt or truncated"},
-		{"gen --keys nul.bin --format lines", 2, "contains a NUL byte; is this a text file?"},
+		{"gen --keys zero.bin --format lines", 2, "contains a NUL byte; is this a text file?"},
 		{"gen --keys long.txt", 2, "line too long: 100000 bytes, limit 65536"},
 		{"gen --keys ends.csv --format csv:1", 1, "ends.csv: cannot write one key per line: found a line break in 1 key"},
 		{"gen --keys seq:n=1 -o no/such/folder/x", 1, "write no/such/folder/x"},
@@ -121,7 +122,7 @@ func TestBadInputs(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFiles(t, map[string]string{
-		"empty.txt": "", "bad.gz": "\x1f\x8bnot gzip", "cut.gz": packed.String()[:packed.Len()-6], "nul.bin": "\x00\x01\n",
+		"empty.txt": "", "bad.gz": "\x1f\x8bnot gzip", "cut.gz": packed.String()[:packed.Len()-6], "zero.bin": "\x00\x01\n",
 		"long.txt": strings.Repeat("x", 100_000), "ends.csv": "\"a\nb\"\n", "broken.json": "{\n\"nodes\": [}\n",
 		"early.ndjson": `{"at":1,"op":"add","id":"d"}` + "\n" + `{"at":2,"op":"remove","id":"x"}`,
 	})
@@ -168,8 +169,11 @@ func TestUnreadableFilesFailConsistently(t *testing.T) {
 		"replay --trace words --topology FILE", "replay --trace words --topology old.txt --churn FILE", "gen --keys file:FILE",
 	} {
 		for file, why := range map[string]string{"folder": "is a directory", "old.txt/x": "not a directory", "none": "no such file"} {
+			if why == "not a directory" && runtime.GOOS == "windows" {
+				why = "no such file" // Windows has one error for both
+			}
 			code := 2
-			if file == "none" {
+			if why == "no such file" {
 				code = 5
 			}
 			_, stderr, got := ringbench(t, strings.Replace(line, "FILE", file, 1))

@@ -177,7 +177,7 @@ func TestRunChecksItsFileFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := folder(t)
-	for out, says := range map[string]string{"none/out.json": "no such file or directory", "folder": "it is a directory"} {
+	for out, says := range map[string]string{"none/out.json": missingDirectory(t), "folder": "it is a directory"} {
 		stdout, stderr := expect(t, 1, "run --algo ring --nodes 4 --keys seq:n=500 --only balance -o "+out)
 		if stdout != "" || !strings.Contains(stderr, "write "+out+": "+says) {
 			t.Errorf("-o %s: stdout %q, stderr %q", out, stdout, stderr)
@@ -218,7 +218,7 @@ func TestLateWriteErrorKeepsReportAndVerdict(t *testing.T) {
 		if code := e.run(t.Context()); code != 1 {
 			t.Errorf("%s: exit %d, want 1", limits, code)
 		}
-		for text, in := range map[string]string{"ring (160 points)": stdout.String(), verdict: stderr.String(), "write gone/out.json: no such file": stderr.String()} {
+		for text, in := range map[string]string{"ring (160 points)": stdout.String(), verdict: stderr.String(), "write gone/out.json: " + missingDirectory(t): stderr.String()} {
 			if !strings.Contains(in, text) {
 				t.Errorf("%s: %q is lost; printed %q", limits, text, in)
 			}

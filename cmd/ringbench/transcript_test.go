@@ -42,6 +42,13 @@ func ringbench(t *testing.T, line string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), code
 }
 
+// missingDirectory returns this system's message for a file whose directory does not exist.
+func missingDirectory(t *testing.T) string {
+	t.Helper()
+	_, err := os.Create(filepath.Join(t.TempDir(), "none", "file"))
+	return plainCause(err).Error()
+}
+
 // transcript runs the commands of a transcript and records their output. It
 // prefixes stderr lines with "! ", and notes nonzero exit codes.
 func transcript(t *testing.T, text string) string {
@@ -62,7 +69,7 @@ func transcript(t *testing.T, text string) string {
 		}
 		b.WriteString("\n")
 	}
-	return b.String()
+	return strings.ReplaceAll(b.String(), missingDirectory(t), "no such file or directory")
 }
 
 // The output of the commands is a contract, and must match the transcripts exactly.

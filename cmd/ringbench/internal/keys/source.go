@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/data"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // Sources lists the specs that [Parse] accepts, for messages and help.
@@ -258,7 +259,7 @@ func (s *Source) openText(c Config) (io.Reader, func(), error) {
 		}
 		return c.Stdin, none, nil
 	}
-	f, err := os.Open(s.path)
+	f, err := textfile.Open(s.path)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A tally must count as a set does, whether it keeps all keys in memory, spills them, or
 // has to spill the spilled ones again.
 func TestTallyIsExactInAnyMemory(t *testing.T) {
 	const spec = "zipf:n=3000,s=0.7,distinct=1000"
-	dir := t.TempDir()
-	t.Setenv("TMPDIR", dir)
+	testenv.UseTempDir(t)
 	set, err := source(t, spec, "", "").Load(t.Context(), keys.Config{Seed: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestTallyIsExactInAnyMemory(t *testing.T) {
 			delete(want, c.Key)
 		})
 		tally.Close()
-		if left, _ := os.ReadDir(dir); err != nil || len(want) > 0 || len(left) > 0 || tally.Len() != set.Len() {
+		if left, _ := os.ReadDir(os.TempDir()); err != nil || len(want) > 0 || len(left) > 0 || tally.Len() != set.Len() {
 			t.Errorf("%d bytes: error %v, %d keys missing, %d files left, %d keys in all", bytes, err, len(want), len(left), tally.Len())
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
-	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/internal/escape"
@@ -90,7 +90,7 @@ func writeHTML(w io.Writer, files []Named) error {
 }
 
 func newPageFile(f Named, i int, styles palette) (*pageFile, error) {
-	pf := &pageFile{Name: escape.Terminal(path.Base(f.Name)), Anchor: fmt.Sprintf("result-%d", i+1), Warning: warning(f.File), BestKey: bestKey}
+	pf := &pageFile{Name: escape.Terminal(filepath.Base(f.Name)), Anchor: fmt.Sprintf("result-%d", i+1), Warning: warning(f.File), BestKey: bestKey}
 	m := f.File.Machine
 	commit := ""
 	if m.Commit != "" {

@@ -2,7 +2,7 @@ package report
 
 import (
 	"io"
-	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/internal/escape"
@@ -23,7 +23,7 @@ func writeMarkdown(w io.Writer, files []Named) error {
 		}
 		title := "ringbench"
 		if f.Name != "" {
-			title = path.Base(f.Name)
+			title = filepath.Base(f.Name)
 		}
 		p.line("# %s", escape.Markdown(title))
 		if text := warning(f.File); text != "" {

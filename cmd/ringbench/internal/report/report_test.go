@@ -7,6 +7,7 @@ import (
 	"errors"
 	"image/png"
 	"io"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -225,6 +226,20 @@ func TestMarkdownEscapes(t *testing.T) {
 	for line := range strings.Lines(md) {
 		if strings.HasPrefix(line, "| ") && strings.Count(strings.ReplaceAll(line, `\|`, ""), "|") != strings.Count(line, " | ")+2 {
 			t.Errorf("the cells of %q are not what they were", line)
+		}
+	}
+}
+
+// Reports are shared, so they do not show the user's directories.
+func TestTitlesOmitTheDirectory(t *testing.T) {
+	files := []report.Named{{Name: filepath.Join("privatedir", "a.json"), File: sample()}}
+	for _, format := range []string{"md", "html"} {
+		var b strings.Builder
+		if err := report.Write(&b, format, files, report.Style{}); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(b.String(), "privatedir") {
+			t.Errorf("the %s report names the directory", format)
 		}
 	}
 }

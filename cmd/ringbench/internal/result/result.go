@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -241,9 +240,9 @@ func (f *File) Write(w io.Writer) error {
 	return enc.Encode(f)
 }
 
-// Load reads the file at path. The errors are those of [Read] and of os.Open.
+// Load reads the file at path. The errors are those of [Read] and of [textfile.Open].
 func Load(path string) (*File, error) {
-	in, err := os.Open(path)
+	in, err := textfile.Open(path)
 	if err != nil {
 		return nil, err
 	}

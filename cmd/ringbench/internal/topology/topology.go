@@ -153,7 +153,7 @@ func Load(path string, stdin io.Reader, s Selectors) (*Topology, error) {
 	}
 	file := Path(path)
 	section := strings.TrimPrefix(path[len(file):], "#")
-	f, err := os.Open(file)
+	f, err := textfile.Open(file)
 	if err != nil {
 		return nil, err
 	}
