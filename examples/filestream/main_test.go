@@ -79,6 +79,8 @@ type readerFunc func(p []byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestRunRejectsBadArguments(t *testing.T) {
+	dir := t.TempDir()
+	_, isDirectory := os.ReadFile(dir) // the text depends on the system
 	for _, tt := range []struct {
 		args []string
 		code int
@@ -87,7 +89,7 @@ func TestRunRejectsBadArguments(t *testing.T) {
 		{nil, 2, "usage"},
 		{[]string{"a", "b"}, 2, "usage"},
 		{[]string{filepath.Join(t.TempDir(), "no.txt")}, 1, "no.txt"},
-		{[]string{t.TempDir()}, 1, "is a directory"},
+		{[]string{dir}, 1, errors.Unwrap(isDirectory).Error()},
 	} {
 		var out, errs bytes.Buffer
 		if code := run(t.Context(), tt.args, &out, &errs); code != tt.code || !strings.Contains(errs.String(), tt.says) {

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,9 @@ func TestHelloInTwoProcesses(t *testing.T) {
 		t.Errorf("the calling process printed %q, %v", got, err)
 	}
 	t.Logf("the calling process took %v", time.Since(start))
+	if runtime.GOOS == "windows" {
+		return // it has no signal that interrupts one process
+	}
 	server.Signal(t, os.Interrupt)
 	if err := server.Wait(); err != nil {
 		t.Errorf("the serving process ended with %v", err)

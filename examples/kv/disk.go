@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 )
 
@@ -44,6 +45,9 @@ func (d disk) write(r record) error {
 	name := fmt.Sprintf("kv-%x", sha256.Sum256([]byte(r.Key)))
 	if err := os.Rename(file.Name(), filepath.Join(d.dir, name)); err != nil {
 		return err
+	}
+	if runtime.GOOS == "windows" {
+		return nil // it cannot sync a directory, so a power failure can undo the rename
 	}
 	dir, err := os.Open(d.dir) // syncing the directory makes the rename durable
 	if err != nil {

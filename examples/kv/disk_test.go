@@ -6,12 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/vectorclock"
@@ -50,7 +52,11 @@ func TestDiskSyncsInOrder(t *testing.T) {
 	if err := d.write(record{Key: "a"}); err != nil {
 		t.Error(err)
 	}
-	if want := []string{`new.kv {"Key":"a"} 0`, ".  1"}; !slices.Equal(syncs, want) {
+	want := []string{`new.kv {"Key":"a"} 0`, ".  1"}
+	if runtime.GOOS == "windows" {
+		want = want[:1] // it cannot sync a directory
+	}
+	if !slices.Equal(syncs, want) {
 		t.Errorf("synced %q, want %q", syncs, want)
 	}
 	for good := range syncs {
@@ -69,6 +75,7 @@ func TestDiskSyncsInOrder(t *testing.T) {
 // A write is acknowledged only after a second replica has synced it. The null device
 // accepts writes but fails fsync, which exposes a store that does not sync.
 func TestWritesAreSyncedByTwo(t *testing.T) {
+	testenv.SkipOnWindows(t, "it has no links to the null device")
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		waitAll(t, c)
