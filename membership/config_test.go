@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,11 +74,11 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 			"Profile 9":              func(c *membership.Config) { c.Profile = 9 },
 			"metadata of":            func(c *membership.Config) { c.Meta = map[string]string{"a": strings.Repeat("b", 2000)} },
 			"address already in use": func(c *membership.Config) { c.Addr = "h:1" },
-			"not a directory":        func(c *membership.Config) { c.Dir = "/dev/null/dir" },
+			syscall.ENOTDIR.Error():  func(c *membership.Config) { c.Dir = belowFile(t) },
 		} {
 			c := good
 			change(&c)
-			ofOthers := strings.Contains(want, "already in use") || strings.Contains(want, "directory") // errors of the environment are not ErrConfig
+			ofOthers := strings.Contains(want, "already in use") || want == syscall.ENOTDIR.Error() // errors of the environment are not ErrConfig
 			n, err := membership.Start(w.Context(), c)
 			if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, membership.ErrConfig) == ofOthers {
 				t.Errorf("got %v, want an error that contains %q and wraps ErrConfig only for an invalid Config", err, want)

@@ -83,6 +83,9 @@ func callAll(t *testing.T, nodes []*membership.Cluster) (stop func() int64) {
 						return
 					}
 					calls.Add(1)
+					if from == to { // a local call never waits, so its loop would starve the network poller
+						<-time.After(time.Millisecond)
+					}
 				}
 			})
 		}

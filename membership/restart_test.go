@@ -4,7 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -202,8 +204,6 @@ func TestNodeStartsWithOneCorruptStateFile(t *testing.T) {
 
 func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 	ringOnDisk(t, 1, func(w *world) {
-		file := filepath.Join(w.TempDir(), "file")
-		w.ok("write", os.WriteFile(file, nil, 0o600))
 		taken := w.TempDir()
 		first, err := membership.Start(w.Context(), membership.Config{ID: "a", Addr: "n1:1", Ring: "r", Insecure: true, Network: w.Network().Host("n1"), Dir: taken})
 		w.ok("start", err)
@@ -223,7 +223,7 @@ func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 		for _, tt := range []struct{ id, ring, dir, want string }{
 			{"b", "r", taken, `belongs to node "a"`},
 			{"a", "s", taken, `belongs to ring "r"`},
-			{"a", "r", filepath.Join(file, "dir"), "not a directory"},
+			{"a", "r", belowFile(t), syscall.ENOTDIR.Error()},
 			{"a", "r", readOnly(t), "give this node another directory"},
 			{"a", "", taken, "nothing"},
 		} {
@@ -234,15 +234,31 @@ func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 	})
 }
 
-// readOnly returns a directory that this process cannot write to.
+// belowFile returns a path whose parent is a regular file.
+func belowFile(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(file, "dir")
+}
+
+// readOnly returns a directory in which this process cannot create the files of a node.
 func readOnly(t *testing.T) string {
 	t.Helper()
-	if os.Geteuid() == 0 {
+	if runtime.GOOS == "linux" && os.Geteuid() == 0 {
 		return "/proc/self" // not writable even by root
 	}
 	dir := filepath.Join(t.TempDir(), "dir")
 	if err := os.Mkdir(dir, 0o500); err != nil {
 		t.Fatal(err)
+	}
+	if runtime.GOOS == "windows" || os.Geteuid() == 0 {
+		// The mode has no effect, so a directory takes the name of the first file.
+		if err := os.Mkdir(filepath.Join(dir, "lock"), 0o700); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return dir
 }
@@ -259,7 +275,7 @@ func TestNodeSurvivesFullDisk(t *testing.T) {
 	bubble(t, c, 2, func(w *world) {
 		n1 := w.Node("n1")
 		block := filepath.Join(dir, "state.new")
-		if _, err := os.Stat("/dev/full"); err == nil { // every write to /dev/full fails with ENOSPC
+		if runtime.GOOS == "linux" { // every write to /dev/full fails with ENOSPC
 			w.ok("fill the disk", os.Symlink("/dev/full", block))
 			if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), "free some disk space") {
 				t.Errorf("a change when the disk is full: %v", err)

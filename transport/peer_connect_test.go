@@ -234,7 +234,8 @@ func TestPortInUse(t *testing.T) {
 	a := node(t, "a", nil)
 	a.Register("echo", &echo{})
 	_, err := transport.Start(t.Context(), transport.Config{ID: "b", Addr: a.Addr(), Cookie: cookie})
-	if !errors.Is(err, syscall.EADDRINUSE) {
+	const wsaAddrInUse = syscall.Errno(10048) // on Windows
+	if !errors.Is(err, syscall.EADDRINUSE) && !errors.Is(err, wsaAddrInUse) {
 		t.Errorf("Start on a port in use: %v", err)
 	}
 	b := node(t, "b", nil)

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func TestCountsAreAddedUp(t *testing.T) {
@@ -105,6 +107,7 @@ func TestViolations(t *testing.T) {
 }
 
 func TestFailuresAreReported(t *testing.T) {
+	testenv.SkipOnWindows(t, "the checks are commands for bash")
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
 	c := check{name: "x", command: `echo '{"seeds":3}'; exit 1`}
@@ -128,6 +131,7 @@ func TestFailuresAreReported(t *testing.T) {
 // or if it did less than the row claims. Inputs saved by a failing fuzz target do
 // not count as changes.
 func TestRowsMatchTheirCommit(t *testing.T) {
+	testenv.SkipOnWindows(t, "the checks are commands for bash")
 	tests := []struct {
 		name, command, needs string
 		written              bool
@@ -147,6 +151,7 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 			for _, name := range []string{"GIT_AUTHOR_NAME", "GIT_AUTHOR_EMAIL", "GIT_COMMITTER_NAME", "GIT_COMMITTER_EMAIL"} {
 				t.Setenv(name, "test")
 			}
+			t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull) // the user may sign commits, or have hooks
 			top := t.TempDir()
 			setup := exec.Command("bash", "-euc", "git init -q; mkdir -p integration/reliability; echo x >a; git add a; git commit -qm first")
 			setup.Dir = top

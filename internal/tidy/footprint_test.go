@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -14,7 +15,7 @@ import (
 func listed(t *testing.T, dir, more string) []string {
 	t.Helper()
 	scratch := plant(t, map[string]string{
-		"go.mod": "module example.com/scratch\n\ngo 1.24\n\nrequire " + project + " v0.0.0\n\nreplace " + project + " => " + dir + "\n" + more,
+		"go.mod": "module example.com/scratch\n\ngo 1.24\n\nrequire " + project + " v0.0.0\n\nreplace " + project + " => " + strconv.Quote(dir) + "\n" + more,
 		"a.go":   "package scratch\n\nimport _ \"" + project + "/hashring\"\n",
 	})
 	if sums, err := os.ReadFile(filepath.Join(dir, "go.sum")); err == nil {
@@ -70,7 +71,7 @@ func TestListedIncludesRequirements(t *testing.T) {
 		"heavy/a.go":    "package heavy\n",
 	})
 	heavy := filepath.Join(dir, "heavy")
-	got := listed(t, dir, "\nreplace example.com/heavy => "+heavy+"\n")
+	got := listed(t, dir, "\nreplace example.com/heavy => "+strconv.Quote(heavy)+"\n")
 	if want := []string{"example.com/heavy v0.0.0 => " + heavy}; !slices.Equal(got, want) {
 		t.Errorf("listed %q, want %q", got, want)
 	}

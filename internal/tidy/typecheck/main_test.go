@@ -9,7 +9,7 @@ import (
 
 // The check must find errors in platform-specific files, in tests, and across
 // packages, and must accept correct code.
-func TestCheck(t *testing.T) {
+func TestTypeCheck(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}

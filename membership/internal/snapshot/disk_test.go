@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -92,7 +93,7 @@ func (d *disk) lose(n *node) {
 
 // at returns the parent directory of a path, and the path's last element.
 func (d *disk) at(name string) (*node, string, error) {
-	dir, base := path.Split(name)
+	dir, base := path.Split(filepath.ToSlash(name))
 	n := d.root
 	for part := range strings.SplitSeq(strings.Trim(dir, "/"), "/") {
 		if part == "" {

@@ -45,8 +45,13 @@ func TestSaveOverwritesLeftoverTempFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	store.Close()
-	if _, found, err := snapshot.Open(dir, snapshot.OS{}); err != nil || string(found.State) != "one" {
-		t.Errorf("found %q, error %v", found.State, err)
+	store, found, err := snapshot.Open(dir, snapshot.OS{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	if string(found.State) != "one" {
+		t.Errorf("found %q, want one", found.State)
 	}
 }
 

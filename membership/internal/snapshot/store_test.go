@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io/fs"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -71,7 +72,7 @@ func TestDamageAtEveryByte(t *testing.T) {
 		}
 		var e *snapshot.Error
 		var damage *snapshot.DamageError
-		if string(found.State) != "two" || !errors.As(found.Warning, &e) || e.Path != newest || !errors.As(e, &damage) {
+		if string(found.State) != "two" || !errors.As(found.Warning, &e) || e.Path != filepath.FromSlash(newest) || !errors.As(e, &damage) {
 			t.Fatalf("byte %d %s: found %q, warning %v", at, what, found.State, found.Warning)
 		}
 		store.Close()
@@ -141,7 +142,7 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 				}
 				got := ""
 				if found.Warning != nil {
-					got = found.Warning.Error()
+					got = filepath.ToSlash(found.Warning.Error())
 				}
 				if got != want {
 					t.Errorf("start %d: warning %q, want %q", i, got, want)
@@ -206,7 +207,7 @@ func TestOpenRejectsUnusableState(t *testing.T) {
 			tt.prepare(t, d, newest, before)
 			held := d.locked
 			_, found, err := snapshot.Open(home, d)
-			if err == nil || err.Error() != tt.want {
+			if err == nil || filepath.ToSlash(err.Error()) != tt.want {
 				t.Errorf("found %q and error %v, want %s", found.State, err, tt.want)
 			}
 			if d.locked != held {
@@ -243,7 +244,7 @@ func TestOpenWithoutPermission(t *testing.T) {
 			t.Error(err)
 		default:
 			const help = ": permission denied; grant this process's user read and write access, or give this node another directory"
-			if got := err.Error(); !errors.Is(err, fs.ErrPermission) || got != tt.want+help {
+			if got := filepath.ToSlash(err.Error()); !errors.Is(err, fs.ErrPermission) || got != tt.want+help {
 				t.Errorf("error %v, want %s", err, tt.want+help)
 			}
 		}
@@ -257,7 +258,7 @@ type guarded struct {
 }
 
 func (d guarded) check(path string) error {
-	if path == d.path {
+	if filepath.ToSlash(path) == d.path {
 		return &fs.PathError{Op: "open", Path: path, Err: syscall.EACCES}
 	}
 	return nil
