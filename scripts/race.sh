@@ -9,14 +9,14 @@ cd "$(dirname "$0")/.."
 
 concurrent_packages() {
 	starts=$(git grep -lE --untracked '(^|[^/"`[:alnum:]])(go (func|[[:alnum:]_.]+)\(|[[:alnum:]_]+\.(Go|Parallel|RunParallel|AfterFunc)\(|synctest\.)|"net/http' '*.go' |
-		sed -E "s|^(.*)/[^/]*_test\.go\$|$root/\1.test|; t; s|^(.*)/[^/]*\$|$root/\1|" | sort -u | tr '\n' ' ')
+		sed -E -e "s|^(.*)/[^/]*_test\.go\$|$root/\1.test|" -e t -e "s|^(.*)/[^/]*\$|$root/\1|" | sort -u | tr '\n' ' ')
 	# internal/tidy only mentions those names, and the properties in fuzz run in one goroutine.
 	go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}}' work | awk -v starts="$starts" '
 		BEGIN { n = split(starts, list, " "); for (i = 1; i <= n; i++) some[list[i]] }
 		$1 ~ /\.test$/ { for (i = 1; i <= NF; i++) if ($i in some) { print substr($1, 1, length($1) - 5); next } }' |
 		grep -vE '/(internal/tidy|fuzz)$'
 }
-packages=${1:-$(concurrent_packages)} flags=("${@:2}")
+packages=${1:-$(concurrent_packages)}
 
 # Clearing the detector's memory in place is faster than having the kernel remap it.
 export GORACE="clear_shadow_mmap_threshold=1000000000 ${GORACE-}"
@@ -24,7 +24,7 @@ export CGO_ENABLED=1
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 # shellcheck disable=SC2086 # one word per package
-go test -race -short -timeout 30m $packages "${flags[@]}" 2>&1 | tee "$log" && exit
+go test -race -short -timeout 30m $packages "${@:2}" 2>&1 | tee "$log" && exit
 
 # In Go 1.26, the detector itself can crash when two threads run the timers of one
 # synctest bubble (https://go.dev/issue/78156). Such a run has no verdict, so it is
@@ -38,4 +38,4 @@ crashed=$(awk '
 [ -n "$crashed" ]
 echo "warning: the race detector crashed; repeating on one CPU: $crashed"
 # shellcheck disable=SC2086
-go test -race -short -timeout 30m -cpu 1 $crashed "${flags[@]}"
+go test -race -short -timeout 30m -cpu 1 $crashed "${@:2}"
