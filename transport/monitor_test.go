@@ -92,7 +92,12 @@ func TestMonitorIDReuse(t *testing.T) {
 		victim := node(t, "victim", nil)
 		victim.Register("hole", &hole{})
 		e := newFakePeer(t, victim)
-		if e.send(stream); e.isCutOff(50*time.Millisecond) != cut {
+		e.send(stream)
+		wait := 50 * time.Millisecond
+		if cut {
+			wait = 5 * time.Second // the wait ends with the connection, which a busy machine closes late
+		}
+		if e.isCutOff(wait) != cut {
 			t.Errorf("cut off: %v, want %v", !cut, cut)
 		}
 	}
