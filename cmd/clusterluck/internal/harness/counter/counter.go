@@ -47,7 +47,7 @@ func Tokens(dir string) ([]uint64, error) {
 	return tokens, nil
 }
 
-// Start serves the counter stored in dir on a node. The file stays open until the server is done.
+// Start serves the counter stored in dir on a node. The file stays open until the server is stopped.
 func Start(k genserver.Kernel, dir string) (*genserver.Server, error) {
 	f, total, err := open(filepath.Join(dir, file))
 	if err != nil {

@@ -31,7 +31,9 @@ func TestCounterSurvivesRestart(t *testing.T) {
 			}
 		}
 		k.Abort()
-		<-server.Done() // Windows cannot remove an open file
+		if err := server.Stop(t.Context()); err != nil { // Windows cannot remove an open file
+			t.Fatal(err)
+		}
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 		if err != nil {
 			t.Fatal(err)

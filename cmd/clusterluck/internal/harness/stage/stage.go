@@ -113,9 +113,11 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 		return err
 	}
 	defer c.Close()
-	if _, err := counter.Start(c.Kernel(), s.Dir); err != nil {
+	server, err := counter.Start(c.Kernel(), s.Dir)
+	if err != nil {
 		return err
 	}
+	defer server.Stop(context.WithoutCancel(ctx)) // closes the counter's file
 	if s.Visits {
 		if err := visits.Start(c); err != nil {
 			return err
