@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 )
 
 // A LimitError reports input that exceeds a size limit.
@@ -33,7 +32,7 @@ func ReadFile(path string, limit int64) ([]byte, error) { return readFile(path, 
 func ReadRawFile(path string, limit int64) ([]byte, error) { return readFile(path, limit, readRaw) }
 
 func readFile(path string, limit int64, read func(io.Reader, int64) ([]byte, error)) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := Open(path)
 	if err != nil {
 		return nil, err
 	}
