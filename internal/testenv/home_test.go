@@ -37,6 +37,9 @@ func reportOf(t *testing.T, variables ...string) (r report) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "report")
 	cmd := exec.Command(os.Args[0], "-test.run=^TestReport$")
+	if emulator := os.Getenv("TESTENV_EMULATOR"); emulator != "" { // the kernel cannot run this binary
+		cmd = exec.Command(emulator, cmd.Args...)
+	}
 	cmd.Env = slices.Concat(os.Environ(), variables, []string{reportVariable + "=" + path})
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
