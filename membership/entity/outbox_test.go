@@ -365,8 +365,16 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 			err = send()
 			elapse(time.Minute)
 			rows, _ := b.store.Pending(t.Context(), "other", 9)
-			counted := h.Stats().Messages + b.hosts["n1"].Stats().Messages
-			if !errors.Is(err, wantErr) || len(rows) != want || int(counted) != want {
+			if n := h.Stats().Messages + b.hosts["n1"].Stats().Messages; n != 0 {
+				t.Errorf("%s: hosts that cannot deliver the message count %d as their own", name, n)
+			}
+			counted := 0
+			for _, q := range b.Node("n1").Unhosted() {
+				if q.Kind == "other" {
+					counted += q.Messages
+				}
+			}
+			if !errors.Is(err, wantErr) || len(rows) != want || counted != want {
 				t.Errorf("%s: got %v, %d stranded messages and a count of %d, want %v and %d", name, err, len(rows), counted, wantErr, want)
 			}
 		})
