@@ -10,7 +10,7 @@ type floor struct {
 }
 
 // floors lists the rows that are too far from their goals for the default floor. Each limit
-// leaves a factor of about 1.4 to the result in docs/benchmarks. Remove a row once it is near its goal.
+// leaves a factor of 1.3 to 1.8 to the result in docs/benchmarks. Remove a row once it is near its goal.
 var floors = []floor{
 	{"ring", "add one node of 1000", 30},
 	{"ring", "owner, 10,000 nodes, over the lower bound", 3.6},
@@ -35,7 +35,7 @@ var floors = []floor{
 
 	{"entity", "local call, Update(, CPU)?", 4},
 	{"entity", "drain .*, 0 active(, CPU)?", 6.3},
-	{"entity", "drain .*, 10000 active(, CPU)?", 9.5},
+	{"entity", "drain .*, 10000 active(, CPU)?", 8},
 
 	{"durable", "dormant, keys 10000, callers 1", 0.27},
 	{"durable", "views, keys 10000, callers 64", 0.38},
