@@ -78,9 +78,16 @@ func TestEvictedReplicaWaitsUntilItHasRejoined(t *testing.T) {
 		between(all[:2], all[2:], f.network.Cut)
 		paused.db.down.Store(true)
 		f.pass(time.Minute)
-		between(all, all, f.network.Heal)
+
+		// The others accept its connections once it has registered again. Its next heartbeat is held back,
+		// because that could rejoin the ring before the test has seen the eviction.
 		paused.db.down.Store(false)
+		f.pass(10 * time.Second)
+		paused.db.down.Store(true)
+		f.pass(3 * time.Second)
+		between(all, all, f.network.Heal)
 		f.await("its eviction", paused.Node().Evicted)
+		paused.db.down.Store(false)
 		f.must(paused.callWithin(10 * time.Second))
 	})
 }
