@@ -208,7 +208,7 @@ func TestEvictedInstanceWaitsToRejoin(t *testing.T) {
 				c.ShutdownDelay = -1
 				c.Leave = true
 			}
-			w.start("a", evicting)
+			a := w.start("a", evicting)
 			w.start("b", evicting)
 			c := w.start("c", evicting)
 			w.pass(10 * time.Second)
@@ -231,16 +231,14 @@ func TestEvictedInstanceWaitsToRejoin(t *testing.T) {
 				}
 			}
 			changeLinks(w.network.Cut)
-			signaled := time.Now()
 			c.signal()
-			if !readmit {
-				if err := c.wait(); !errors.Is(err, entity.ErrNoHost) || time.Since(signaled) > 15*time.Second {
-					w.Errorf("without Readmit, Run = %v after %v, want ErrNoHost without a wait", err, time.Since(signaled))
-				}
-				return
-			}
 			w.pass(3 * time.Second)
 			changeLinks(w.network.Heal)
+			if !readmit { // a meeting brings it back, as in a fork that an operator repairs
+				if err := c.node.Meet(w.Context(), a.node.Addr()); err != nil {
+					w.Fatalf("Meet = %v", err)
+				}
+			}
 			if err := c.wait(); err != nil {
 				w.Fatalf("Run = %v", err)
 			}

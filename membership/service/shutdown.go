@@ -80,12 +80,12 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 	}
 }
 
-// mayFindHost reports whether a standalone node can become a member without an operator. One with seeds
+// mayFindHost reports whether a standalone node may be about to become a member. One with seeds
 // may be the only instance of a service, whose replacement is about to contact it. An evicted one may be
-// about to rejoin, as when it changes sides in a fork.
+// changing sides in a fork, which it does even without Eviction.Readmit.
 func (s *service) mayFindHost() bool {
 	if s.node.Evicted() {
-		return s.Node.Eviction.Readmit
+		return true
 	}
 	hasSeeds := len(s.Node.Join) > 0 || s.Node.Discover != nil
 	return hasSeeds && !dismissed(s.node)
