@@ -412,6 +412,28 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 	}
 }
 
+func TestOneReplicasViewMentionsTheSeparatedOnes(t *testing.T) {
+	for name, noNetwork := range map[string]bool{"connected": false, "separated": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				t.Cleanup(func() { elapse(time.Minute) })
+				path := filepath.Join(t.TempDir(), "shop.db")
+				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
+				s.noNetwork = noNetwork
+				s.start(webRole)
+				s.start(workerRole)
+				elapse(10 * time.Second)
+				for line, code := range map[string]int{"members": cli.ExitOK, "status": cli.ExitOK, "wait --nodes 3 --timeout 1s": cli.ExitTimeout} {
+					out := s.run(code, line)
+					if got := strings.Contains(out, "outside this node's ring"); got != noNetwork {
+						t.Errorf("%s mentions a separated replica: got %t, want %t: %s", line, got, noNetwork, out)
+					}
+				}
+			})
+		})
+	}
+}
+
 // A host learns late of a decision that was written to the store, and an idle one never learns of a pause.
 func TestImportKeepsAnOperatorsDecisionThatOnlyTheStoreHas(t *testing.T) {
 	for _, decision := range []string{"pause", "resume"} {

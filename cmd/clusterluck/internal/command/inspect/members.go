@@ -39,6 +39,7 @@ member's metadata. For key shares and convergence, use status.`,
 				if err != nil {
 					return err
 				}
+				noteSeparated(e, c, members)
 				drains, _ := fetchDrains(ctx, c.Operator, members)
 				rows := make([]memberRow, len(members))
 				for i, m := range members {

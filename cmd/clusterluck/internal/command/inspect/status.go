@@ -64,7 +64,7 @@ drained. To compare the views of all members, use check.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				s, err := status(ctx, c.Operator)
+				s, err := status(ctx, e, c)
 				if err != nil {
 					return err
 				}
@@ -76,11 +76,13 @@ drained. To compare the views of all members, use check.`,
 	return cmd
 }
 
-func status(ctx context.Context, o membership.Operator) (s statusReply, err error) {
+func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, err error) {
+	o := c.Operator
 	v, err := report.FetchView(ctx, o)
 	if err != nil {
 		return s, err
 	}
+	noteSeparated(e, c, v.Listed)
 	links, err := o.Links(ctx)
 	if err != nil {
 		return s, err

@@ -87,7 +87,7 @@ func await(ctx context.Context, e *app.Env, want wanted, patience time.Duration)
 	for {
 		err := e.AskUntimed(all, func(ctx context.Context, c *client.Client) error {
 			for {
-				found, lack, err := want.look(ctx, c.Operator, e.Target.Timeout)
+				found, lack, err := want.look(ctx, c, e.Target.Timeout)
 				if err != nil {
 					return err
 				}
@@ -118,9 +118,10 @@ func await(ctx context.Context, e *app.Env, want wanted, patience time.Duration)
 
 // look checks the condition once. It returns a description of the result if the condition
 // holds, and otherwise of what is lacking.
-func (w wanted) look(ctx context.Context, o membership.Operator, patience time.Duration) (found, lack string, err error) {
+func (w wanted) look(ctx context.Context, c *client.Client, patience time.Duration) (found, lack string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	o := c.Operator
 	members, err := o.Members(ctx)
 	if err != nil {
 		return "", "", err
@@ -133,7 +134,11 @@ func (w wanted) look(ctx context.Context, o membership.Operator, patience time.D
 	}
 	found = cli.Count(alive, "member") + " up"
 	if alive < w.nodes {
-		return "", fmt.Sprintf("%s, want %d", found, w.nodes), nil
+		lack = fmt.Sprintf("%s, want %d", found, w.nodes)
+		if note := describeSeparated(c, members); note != "" {
+			lack += "; " + note
+		}
+		return "", lack, nil
 	}
 	if !w.agree && !w.settled && w.restart == "" {
 		return found, "", nil
