@@ -180,7 +180,7 @@ func (a StoreAdmin) open(ctx context.Context, kind string) (admin.Direct, error)
 	return admin.Direct{
 		States: m.client, Requests: m.requests, Pages: storePages{o.store, kind},
 		Queue: m.rows, Client: m.queue, Records: m.records, Delayed: o.listDelayed,
-		CheckKind: a.checkKind, Replicas: a.replicas,
+		CheckKind: a.checkKind, HasReplicas: a.hasReplicas,
 	}, nil
 }
 
@@ -201,16 +201,28 @@ func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
 
 // replicas counts the registered replicas that host a kind. Some may have died.
 func (a StoreAdmin) replicas(ctx context.Context, kind string) (n int, _ error) {
-	record, _, err := a.Store.Load(ctx, roster.Kind, roster.Key)
-	if err != nil {
-		return 0, store.ReadError(err)
-	}
-	for _, e := range roster.Parse(record).Entries {
+	entries, err := a.registry(ctx)
+	for _, e := range entries {
 		if slices.Contains(e.Kinds, kind) {
 			n++
 		}
 	}
-	return n, nil
+	return n, err
+}
+
+// hasReplicas reports whether a process other than a client or an operator's tool is registered.
+func (a StoreAdmin) hasReplicas(ctx context.Context) (bool, error) {
+	entries, err := a.registry(ctx)
+	return slices.ContainsFunc(entries, func(e roster.Entry) bool { return e.Addr != "" }), err
+}
+
+// registry returns the entries of the registered processes.
+func (a StoreAdmin) registry(ctx context.Context) ([]roster.Entry, error) {
+	record, _, err := a.Store.Load(ctx, roster.Kind, roster.Key)
+	if err != nil {
+		return nil, store.ReadError(err)
+	}
+	return roster.Parse(record).Entries, nil
 }
 
 // kinds returns the kinds of [StoreAdmin.Stats].

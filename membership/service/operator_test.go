@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -82,5 +83,48 @@ func TestJobOfASeparatedReplicaDoesNotUndoAnErasure(t *testing.T) {
 		if r, err := f.db.Fetch(f.Context(), "x", "k"); r.Version > 0 || err != nil {
 			f.Errorf("got the record %+v, %v, want none", r, err)
 		}
+	})
+}
+
+func TestStoreKnowsTheKindsOnceStartReturns(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.start(1)
+		f.must(entity.StoreAdmin{Store: f.db}.Pause(f.Context(), "x"))
+	})
+}
+
+// One kind already delivers while another is still starting, and the registry lists neither.
+func TestDropStopsAMessageAtAStartingReplica(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		ctx, admin := f.Context(), entity.StoreAdmin{Store: f.db}
+		kind := entity.Kind[int]{Name: "x", Store: f.db, Handlers: []entity.Handler[int]{
+			entity.Handle(add("x"), func(_ context.Context, _ *entity.Tx[int], n int) (int, error) {
+				if n > 0 {
+					f.Error("the dropped message has started")
+				}
+				f.pass(3 * time.Second)
+				return 0, nil
+			}),
+		}}
+		slowKind := func(starting context.Context, node *membership.Cluster) (*entity.Host, error) {
+			registered := f.record()
+			f.pass(100 * time.Millisecond)
+			go add("x").Call(ctx, node, "k", 0) // the message waits behind it
+			f.pass(100 * time.Millisecond)
+			if err := add("x").Enqueue(ctx, f.db, "k", 1); err != nil {
+				return nil, err
+			}
+			f.pass(time.Second)
+			if rows, err := admin.Pending(ctx, "x", 1); len(rows) != 1 || rows[0].Attempts != 1 {
+				f.Errorf("got the rows %+v, %v, want a leased one", rows, err)
+			}
+			f.restore(registered) // the first beat comes at a random time
+			if _, err := admin.DropMessages(ctx, "x", "k"); err != nil {
+				return nil, err
+			}
+			return entity.Start(starting, node, storedCounter("y", f.db))
+		}
+		f.launch(func(c *service.Config) { c.Kinds = []service.Kind{service.Host(kind), slowKind} })
+		f.pass(10 * time.Second)
 	})
 }

@@ -204,6 +204,9 @@ func (s *service) startReplica(ctx context.Context) error {
 				stats.Kind, membership.ErrConfig)
 		}
 	}
+	if len(s.hosts) > 0 {
+		r.listKinds(ctx)
+	}
 	r.hosting <- struct{}{}
 	return nil
 }

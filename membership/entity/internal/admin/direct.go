@@ -27,8 +27,8 @@ type Direct struct {
 	// CheckKind returns an error unless a kind exists.
 	CheckKind func(ctx context.Context, kind string) error
 
-	// Replicas counts the registered replicas that host a kind.
-	Replicas func(ctx context.Context, kind string) (int, error)
+	// HasReplicas reports whether any replica is registered.
+	HasReplicas func(ctx context.Context) (bool, error)
 }
 
 // Do is like [Client.Do].

@@ -116,8 +116,11 @@ func (d Direct) dropMessages(ctx context.Context, q Request) (int, error) {
 }
 
 // recall follows the deletion of rows, and returns once no replica starts them any more.
+//
+// Every replica counts, whichever kinds it lists: it registers before its hosts start, but lists a kind only
+// after that host has begun to deliver.
 func (d Direct) recall(ctx context.Context, kind string) error {
-	if replicas, err := d.Replicas(ctx, kind); err == nil && replicas == 0 {
+	if has, err := d.HasReplicas(ctx); err == nil && !has {
 		return nil
 	}
 	return pause.Recall(ctx, d.Records, kind)
