@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
@@ -84,6 +85,48 @@ func TestMoveRepeatsNoMessageOfABusyKey(t *testing.T) {
 		b.queuedRows(0)
 		j.wantFirstAttempts(t, keys*each)
 	})
+}
+
+// The sender has no store, so its message has no row, and reaches the entity without the owner's scheduler.
+func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
+	relay := entity.Method[string, struct{}]{Kind: "relay", Name: "deposit"}
+	relays := entity.Kind[int]{Name: "relay", Handlers: []entity.Handler[int]{
+		entity.Handle(relay, func(_ context.Context, tx *entity.Tx[int], to string) (struct{}, error) {
+			deposit.Send(tx, to, 1)
+			return struct{}{}, nil
+		}),
+	}}
+	for name, tt := range map[string]struct {
+		stored      bool          // the previous owner's message
+		work, delay time.Duration // of each handler, and from the move to the second message
+	}{
+		"before the first look":      {true, 3 * time.Second, 10 * time.Millisecond},
+		"during a hold":              {true, 3 * time.Second, time.Second},
+		"behind another from memory": {false, 100 * time.Millisecond, 10 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+				ctx, node, key := t.Context(), b.Node("n1"), b.keyOf("n2")
+				testenv.Must(entity.Start(ctx, node, relays))
+				elapse(time.Second)
+				var j journal
+				b.onDeposit.Store(j.hook(tt.work, nil))
+				if tt.stored {
+					b.enqueueEach(1, key)
+				} else {
+					testenv.Must(relay.Call(ctx, node, "r", key))
+				}
+				j.await(t, 1, 2*time.Second)
+				go b.hosts["n2"].Drain(ctx)
+				elapse(tt.delay)
+				b.wantBalance(key, 0) // the new owner now has a state that is about to be replaced
+				testenv.Must(relay.Call(ctx, node, "r", key))
+				elapse(2*tt.work + time.Second)
+				j.wantFirstAttempts(t, 2)
+				b.wantBalance(key, 2)
+			})
+		})
+	}
 }
 
 // The leases end after more rows are due than any single read returns.

@@ -23,6 +23,12 @@ type contention struct {
 
 // prepareRun is like prepare for a.run.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
+	// This precedes the read of the epoch, which the end of a hold changes.
+	if inv := &a.run.Invocation; inv.Message != "" && inv.Store == "" {
+		if err := a.pool.config.Tasks.AdmitFromMemory(a.key); err != nil {
+			return false, err
+		}
+	}
 	epoch, separated := a.pool.config.Tasks.Contention()
 	if a.run.Delivery && a.contention.epoch != epoch {
 		return a.prepareDelivery(ctx, epoch, separated)

@@ -39,7 +39,7 @@ var (
 	// owner. A client tries again, and never returns it.
 	ErrRetry = genserver.NewError("entity-retry", "entity is not active on this host")
 
-	// ErrHeld is an ErrRetry for a key whose message or alarm runs at a separated replica. It has the same
+	// ErrHeld is an ErrRetry for a key whose message or alarm runs at another host. It has the same
 	// code, so only [IsHeld] tells them apart. Its text is part of the protocol.
 	ErrHeld error = &genserver.Error{Code: CodeOf(ErrRetry), Text: heldText}
 

@@ -117,9 +117,8 @@ func (s *Scheduler) mustWaitLocked(l *lane) bool {
 	s.endTurnLocked(l)
 	end, resting := s.rests[l.key]
 	wait := resting && time.Now().Before(end) || l.turnIsOver() || s.heldLocked(s.router.Placement(), l.key)
-	if wait && !s.holds.waiting {
-		s.holds.waiting = true
-		s.config.Schedule.Wake()
+	if wait {
+		s.noteWaitLocked()
 	}
 	return wait
 }
