@@ -43,6 +43,30 @@ func TestWholeExportAndRewriteNeedEveryReplica(t *testing.T) {
 	})
 }
 
+// A new replica runs handlers before its renewals prove that it is separated.
+func TestRewriteAwaitsTheVerdictOnANewReplica(t *testing.T) {
+	for fate, want := range map[string]error{"keeps running": entity.ErrIncomplete, "dies": nil} {
+		t.Run(fate, func(t *testing.T) {
+			inFleet(t, func(f *fleet) {
+				f.change = func(c *service.Config) {
+					c.Kinds = []service.Kind{service.Host(storedCounter("x", f.db))}
+					c.NoNetwork = true
+				}
+				f.start(1)
+				f.pass(time.Minute)
+				other := f.start(1)[0]
+				f.pass(6 * time.Second) // the first replica has read the registration
+				if fate == "dies" {
+					f.kill(other)
+				}
+				if _, err := f.adminOf(0).Rewrite(f.Context(), "x", entity.RewriteOptions{}); !errors.Is(err, want) {
+					f.Errorf("Rewrite: got the error %v, want %v", err, want)
+				}
+			})
+		})
+	}
+}
+
 func TestSeparatedReplicaFollowsAnUpgradeOfTheStore(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		_, err := f.db.Swap(f.Context(), "$store", "id", 0, []byte("AAAAAAAA")) // as an earlier release has left it

@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -75,6 +76,11 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	// A live replica may run another release. A dead one must not interrupt a long rewrite.
 	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
 		return Schema{}, false, err
+	}
+	// A new replica may run another release too. Wait until it joins, proves unreachable, or expires.
+	neverMember := func(r membership.Replica) bool { return len(g.cluster.Why(r.ID).Operations) == 0 }
+	if g.checkReplicas(q.Kind, neverMember) != nil {
+		return Schema{}, true, fmt.Errorf("%w: a replica of the kind has not joined the ring", transport.ErrTimeout)
 	}
 	var source string // the host that has reported shared
 	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) {
