@@ -32,6 +32,7 @@ func TestLimitIsSharedAndSurvivesAStop(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
+	t.Parallel()
 	const keys = 60 // the stopped process owns none of them with a probability of about (2/3)^60
 	p := start(t)
 	for key := range keys {
@@ -67,6 +68,7 @@ func TestCtrlCStopsAllProcesses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
+	t.Parallel()
 	p := start(t)
 	for key := range 20 {
 		expect(t, p.urls[key%3], key, "200 4 left")

@@ -18,6 +18,9 @@ func TestSQLiteBacklogThroughARollingRestart(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
+	if !testenv.Long() { // the full size also judges the elapsed time
+		t.Parallel()
+	}
 	path := newFile(t)
 	checkBacklog(t, func() entity.Store {
 		store, _ := openSQLite(t, path)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -33,10 +34,11 @@ func TestSQLiteCopiesAReadOnlySource(t *testing.T) {
 
 	for name, path := range map[string]string{"live": live, "backup": backup} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			from, err := open(t, path)
-			must(t, err)
-			wantUnsealedCopy(t, from)
+			synctest.Test(t, func(t *testing.T) {
+				from, err := open(t, path)
+				must(t, err)
+				wantUnsealedCopy(t, from)
+			})
 		})
 	}
 }
@@ -51,15 +53,15 @@ func wantUnsealedCopy(t *testing.T, from entity.Store) {
 }
 
 func TestSQLiteCopyFailsBesideAnOpenEnqueue(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for each attempt to seal")
-	}
-	t.Parallel()
-	from, db := openSQLite(t, newFile(t))
-	tx, err := db.Begin()
-	must(t, err)
-	defer tx.Rollback()
-	checkCopyBesideAnOpenEnqueue(t, from, from.In(tx))
+	synctest.Test(t, func(t *testing.T) {
+		from, db := openSQLite(t, newFile(t))
+		tx, err := db.Begin()
+		must(t, err)
+		defer tx.Rollback()
+		checkCopyBesideAnOpenEnqueue(t, from, from.In(tx))
+		must(t, tx.Rollback())
+		time.Sleep(time.Second) // lets the store end its wait for the lock
+	})
 }
 
 func checkCopyBesideAnOpenEnqueue(t *testing.T, from entity.Store, inTx entity.Enqueuer) {

@@ -26,6 +26,7 @@ func TestSQLiteConformanceFromTwoProcesses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
+	t.Parallel()
 	storetest.Conformance(t, func(t *testing.T) entity.Store {
 		path := newFile(t)
 		peer := startPeer(t, path)
