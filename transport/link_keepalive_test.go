@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 // BenchmarkIdleLinks measures the cost of an idle connection at each end: memory including goroutine stacks, and CPU time and
@@ -99,7 +100,7 @@ func TestPausedNodeKeepsItsLinks(t *testing.T) {
 	}
 	const every = 200 * time.Millisecond
 	if addr := os.Getenv("STAND_STILL"); addr != "" { // the child process
-		k := node(t, "still", func(c *transport.Config) { c.PingEvery, c.PingTimeout = every, 3*every })
+		k := node(t, fmt.Sprint("still", os.Getpid()), func(c *transport.Config) { c.PingEvery, c.PingTimeout = every, 3*every })
 		if _, err := k.Connect(t.Context(), addr); err != nil {
 			t.Fatal(err)
 		}
@@ -114,20 +115,33 @@ func TestPausedNodeKeepsItsLinks(t *testing.T) {
 			}
 		}
 	})
-	still := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPausedNodeKeepsItsLinks$")
-	still.Env = append(os.Environ(), "STAND_STILL="+k.Addr())
-	stdin, err := still.StdinPipe()
-	if err == nil {
-		err = still.Start()
+	// Each pause is one trial. Several nodes pause at once, so that their waits overlap.
+	var children []*os.Process
+	for range 3 {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPausedNodeKeepsItsLinks$")
+		cmd.Env = append(os.Environ(), "STAND_STILL="+k.Addr())
+		_, err := cmd.StdinPipe() // the child exits if this process does
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills it
+		children = append(children, cmd.Process)
 	}
-	if err != nil {
-		t.Fatal(err)
+	signalAll := func(s os.Signal) {
+		for _, child := range children {
+			if err := child.Signal(s); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
-	awaitLinks(t, k, 1)
-	for range 5 {
-		still.Process.Signal(syscall.SIGSTOP)
+	awaitLinks(t, k, len(children))
+	for range testenv.Size(2, 5, 5) {
+		signalAll(syscall.SIGSTOP)
 		<-time.After(5 * every)
-		still.Process.Signal(syscall.SIGCONT)
+		signalAll(syscall.SIGCONT)
 		<-time.After(2 * every)
 	}
 	select {
@@ -135,6 +149,4 @@ func TestPausedNodeKeepsItsLinks(t *testing.T) {
 		t.Errorf("the link ended: %v", e.Err)
 	default:
 	}
-	stdin.Close()
-	still.Wait()
 }
