@@ -24,6 +24,7 @@ const (
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
 	causeMemory   rerunCause = "memory"   // a key has moved during a long message that was sent in memory mode
 	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
+	causeRepair   rerunCause = "repair"   // a retry or a drop of a running message
 	causeRestore  rerunCause = "restore"  // of a backup
 	causeDrop     rerunCause = "drop"     // of a running message, whose request ID another message then uses
 )
@@ -55,9 +56,13 @@ type entityName struct{ kind, key string }
 
 // A keyHistory holds the runs and the writes of one entity, in the order of their beginnings.
 type keyHistory struct {
-	runs   []*handlerRun
-	writes []keyWrite
+	runs    []*handlerRun
+	writes  []keyWrite
+	repairs []keyRepair
 }
+
+// A keyRepair is an operator's retry or drop of one of the entity's messages.
+type keyRepair struct{ began, ended time.Time }
 
 type handlerRun struct {
 	host         string
@@ -167,6 +172,14 @@ func (l *runLedger) excuseOnly(cause rerunCause, name entityName) (endAfter func
 	}
 }
 
+// noteRepair records a retry or a drop that began at the given time, and has just returned.
+func (l *runLedger) noteRepair(name entityName, began time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.historyLocked(name)
+	h.repairs = append(h.repairs, keyRepair{began, time.Now()})
+}
+
 // check fails the test for each repeated run without a cause. It adds the number of messages and alarms to
 // counts, and the number of repeated runs for each cause.
 func (l *runLedger) check(t *testing.T, counts map[string]int) {
@@ -221,7 +234,27 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 	if slices.ContainsFunc(h.runs, func(r *handlerRun) bool { return lost.outlastsMove(r) || r.outlastsMove(lost) }) {
 		return causeMemory
 	}
+	if h.lostToRepair(lost) {
+		return causeRepair
+	}
 	return ""
+}
+
+// lostToRepair reports whether a repair has met an uncommitted job, which is lost itself or overlaps it. A retry
+// ends that job's hold. A drop fails its commit, and with it the runs that build on its state.
+func (h *keyHistory) lostToRepair(lost *handlerRun) bool {
+	for _, r := range h.runs {
+		met := func(repair keyRepair) bool { return r.uncommittedDuring(repair.began, repair.ended) }
+		if r.id != "" && r.uncommittedDuring(lost.began, lost.ended.Add(loadTime)) && slices.ContainsFunc(h.repairs, met) {
+			return true
+		}
+	}
+	return false
+}
+
+// uncommittedDuring reports whether r was running, or may have awaited its commit, at any time in a period.
+func (r *handlerRun) uncommittedDuring(from, to time.Time) bool {
+	return !r.began.After(to) && r.ended.Add(loadTime).After(from)
 }
 
 // outlastsMove reports whether r is a long message without a row, before whose commit another host began next.
