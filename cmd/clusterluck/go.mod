@@ -5,10 +5,10 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
-	github.com/clusterluck/clusterluck v0.0.0-20261230091118-5871a3224470
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261231192342-ea4d080a2256
-	github.com/clusterluck/clusterluck/observe v0.0.0-20261231192342-ea4d080a2256
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261230131145-c271299e4186
+	github.com/clusterluck/clusterluck v0.0.0-20270101052332-b23c742aee47
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270101052332-b23c742aee47
+	github.com/clusterluck/clusterluck/observe v0.0.0-20270101052332-b23c742aee47
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270101052332-b23c742aee47
 	github.com/go-sql-driver/mysql v1.10.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/mattn/go-runewidth v0.0.33
