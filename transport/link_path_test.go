@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -233,17 +234,28 @@ func TestTransfersBesideCallsFillAFastNetwork(t *testing.T) {
 
 // Each direction first mistakes the other's queue for part of the path. That must correct
 // itself at the next epoch, and not build up.
+//
+// The two directions compete for one allowance, and their shares depend on the order in which
+// goroutines run. So the limit on the delay applies to every trial, and that on the rate to the median.
 func TestTransfersInBothDirectionsShareTheDelay(t *testing.T) {
-	const rtt, bandwidth = 200 * time.Millisecond, 2_000_000
-	distant(t, rtt, bandwidth, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
-		defer w.run(upload, a, s)()
-		defer w.run(download, a, s)()
-		w.callFor(13*time.Second, a, s)
-		slowest, rate := w.callFor(20*time.Second, a, s)
-		if slowest > rtt*5/2 || rate < 1.5*bandwidth {
-			w.t.Errorf("the slowest call took %v, and the transfers use %.2f of the bandwidth", slowest, rate/bandwidth/2)
-		}
-	})
+	const rtt, bandwidth, trials = 200 * time.Millisecond, 2_000_000, 5
+	var shares []float64
+	for range trials {
+		distant(t, rtt, bandwidth, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
+			defer w.run(upload, a, s)()
+			defer w.run(download, a, s)()
+			w.callFor(13*time.Second, a, s)
+			slowest, rate := w.callFor(20*time.Second, a, s)
+			if limit := rtt * 5 / 2; slowest > limit {
+				w.t.Errorf("a call took %v, want at most %v", slowest, limit)
+			}
+			shares = append(shares, rate/bandwidth/2)
+		})
+	}
+	slices.Sort(shares)
+	if shares[trials/2] < 0.75 {
+		t.Errorf("the transfers use %.2f of the bandwidth, want a median of at least 0.75", shares)
+	}
 }
 
 func TestTransfersAdaptToANewRoute(t *testing.T) {
