@@ -44,6 +44,12 @@ expect_version() {
 	[ "$(cut -d ' ' -f 2 <<<"$ours" | sort -u)" = "$1" ] || fail "want only version $1"
 }
 
+# start_next_version adds the unreleased section, which the changelog lacks just after a release.
+start_next_version() {
+	printf '## Unreleased\n\n%s\n' "$(cat CHANGELOG.md)" >CHANGELOG.md
+	git commit -qam "docs: start the next version"
+}
+
 # refuse VERSION fails if release.sh accepts VERSION.
 refuse() {
 	local status=0
@@ -113,9 +119,7 @@ latest=$(final_versions | tail -n 1)
 final=v1.0.0
 if [[ $latest = v1.* ]]; then
 	final=v1.$(($(cut -d . -f 2 <<<"$latest") + 1)).0
-	# Just after a release, the changelog has no unreleased section.
-	printf '## Unreleased\n\n%s\n' "$(cat CHANGELOG.md)" >CHANGELOG.md
-	git commit -qam "docs: start the next version"
+	start_next_version
 fi
 candidate=$final-rc.$(($(git tag --list "$final-rc.*" | wc -l) + 1))
 
@@ -125,4 +129,8 @@ for version in "$candidate" "$final"; do
 	(install "$version" "$version")
 	follow_tutorials
 done
+
+# With a section to release, only the version can be the reason for a refusal.
+start_next_version
 refuse "$final-rc.99"
+refuse v0.99.0

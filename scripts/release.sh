@@ -116,6 +116,10 @@ git diff --quiet HEAD || fail "the working tree has uncommitted changes"
 if final_versions | grep -qxF "${version%-rc.*}"; then
 	fail "${version%-rc.*} is already released"
 fi
+# An earlier version would get the code of main, and the pages would then install it.
+latest=$(final_versions | tail -n 1)
+highest=$(printf '%s\n' "$latest" "${version%-rc.*}" | sort -V | tail -n 1)
+[ "$highest" != "$latest" ] || fail "$version precedes the latest release, $latest"
 tags=()
 for dir in "${released[@]}"; do
 	tag=$(tag_of "$dir")
