@@ -100,9 +100,10 @@ func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
 		stored      bool          // the previous owner's message
 		work, delay time.Duration // of each handler, and from the move to the second message
 	}{
-		"before the first look":      {true, 3 * time.Second, 10 * time.Millisecond},
-		"during a hold":              {true, 3 * time.Second, time.Second},
-		"behind another from memory": {false, 100 * time.Millisecond, 10 * time.Millisecond},
+		"before the first look":         {true, 3 * time.Second, 10 * time.Millisecond},
+		"during a hold":                 {true, 3 * time.Second, time.Second},
+		"behind another from memory":    {false, 100 * time.Millisecond, 10 * time.Millisecond},
+		"behind a long one from memory": {false, 3 * time.Second, time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {

@@ -22,7 +22,6 @@ const (
 	causeError    rerunCause = "error"    // the handler has returned one
 	causeFault    rerunCause = "fault"    // a crash, an outage, a hung handler or a failed commit
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
-	causeMemory   rerunCause = "memory"   // a key has moved during a long message that was sent in memory mode
 	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
 	causeRepair   rerunCause = "repair"   // a retry or a drop of a running message
 	causeRestore  rerunCause = "restore"  // of a backup
@@ -31,10 +30,6 @@ const (
 
 // loadTime bounds the time from the load of a state until its handler starts.
 const loadTime = 100 * time.Millisecond
-
-// briefRun is the longest run that is committed within the 250 ms for which a key's new owner always waits,
-// with the delays of the schedules' networks and stores.
-const briefRun = 100 * time.Millisecond
 
 // A runLedger records the runs and the writes of each entity, and finds the cause of every repeated run.
 // It is safe for concurrent use.
@@ -68,7 +63,6 @@ type handlerRun struct {
 	host         string
 	id           string // Tx.ID of a message or an alarm, and empty for a call
 	began, ended time.Time
-	fromMemory   bool // it is a message without a row
 	failed       bool // by itself, and not because the host has ended its context
 }
 
@@ -92,7 +86,7 @@ func newRunLedger() *runLedger {
 // counted is like [entity.Handle], and records the runs of fn in l.
 func counted[S, Req, Rep any](l *runLedger, m entity.Method[Req, Rep], fn func(context.Context, *entity.Tx[S], Req) (Rep, error)) entity.Handler[S] {
 	return entity.Handle(m, func(ctx context.Context, tx *entity.Tx[S], req Req) (Rep, error) {
-		run := &handlerRun{host: tx.Node().ID(), fromMemory: tx.FromMemory()}
+		run := &handlerRun{host: tx.Node().ID()}
 		if tx.Queued() {
 			run.id = tx.ID()
 		}
@@ -231,9 +225,6 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 			return causeMove
 		}
 	}
-	if slices.ContainsFunc(h.runs, func(r *handlerRun) bool { return lost.outlastsMove(r) || r.outlastsMove(lost) }) {
-		return causeMemory
-	}
 	if h.lostToRepair(lost) {
 		return causeRepair
 	}
@@ -255,13 +246,6 @@ func (h *keyHistory) lostToRepair(lost *handlerRun) bool {
 // uncommittedDuring reports whether r was running, or may have awaited its commit, at any time in a period.
 func (r *handlerRun) uncommittedDuring(from, to time.Time) bool {
 	return !r.began.After(to) && r.ended.Add(loadTime).After(from)
-}
-
-// outlastsMove reports whether r is a long message without a row, before whose commit another host began next.
-func (r *handlerRun) outlastsMove(next *handlerRun) bool {
-	long := r.fromMemory && r.ended.Sub(r.began) > briefRun
-	overlaps := next.began.Sub(r.began) > briefRun && next.began.Before(r.ended.Add(loadTime))
-	return long && overlaps && next.host != r.host && next.id != ""
 }
 
 // isUpdate reports whether the ith write commits anything but messages and alarms. A write without any run

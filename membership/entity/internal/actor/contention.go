@@ -25,7 +25,7 @@ type contention struct {
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
 	// This precedes the read of the epoch, which the end of a hold changes.
 	if inv := &a.run.Invocation; inv.Message != "" && inv.Store == "" {
-		if err := a.pool.config.Tasks.AdmitFromMemory(a.key); err != nil {
+		if err := a.admitFromMemory(); err != nil {
 			return false, err
 		}
 	}
@@ -42,6 +42,21 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 		a.contention.epoch = epoch
 	}
 	return loaded, err
+}
+
+// admitFromMemory decides whether a message that was sent in memory mode may start.
+//
+// If the key moves during the run, Deactivate must announce a hold. It sets stopping and then reads
+// fromMemory, and this function does the reverse. So either the hold is announced, or the message is turned back.
+func (a *Activation) admitFromMemory() error {
+	if err := a.pool.config.Tasks.AdmitFromMemory(a.key); err != nil {
+		return err
+	}
+	a.fromMemory.Store(true)
+	if a.stopping.Load() {
+		return protocol.ErrRetry
+	}
+	return nil
 }
 
 // prepareDelivery loads the state for a message or an alarm, because another host may have replaced it.

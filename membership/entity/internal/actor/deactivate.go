@@ -19,6 +19,9 @@ func (a *Activation) Deactivate() {
 	a.killTimer = time.AfterFunc(keys.StuckAfter, func() { a.expireGrace(began) })
 	a.mu.Unlock()
 	a.stop()
+	if a.fromMemory.Load() {
+		a.pool.config.Tasks.AnnounceHold(a.key, a.done)
+	}
 }
 
 // Preempt implements keys.Holder.

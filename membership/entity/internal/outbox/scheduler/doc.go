@@ -62,7 +62,8 @@
 //
 // After a move, the new owner gives the previous one a moment to learn of it, and looks. It looks again every 250 ms
 // while a row waits. It does not wait for a host that is down. Its deliveries then load their states again. Calls
-// never wait. A message that was sent in memory mode waits too, but has no row, and so holds no key itself.
+// never wait. A message that was sent in memory mode waits too. It has no row, so its host announces its hold in
+// notices; see [Scheduler.AnnounceHold].
 //
 // Separated replicas each own every key. They lease every message, look after each lease, and return the rows of
 // held keys. Before the handler, the entity loads its state and changes the version, so an update that another
