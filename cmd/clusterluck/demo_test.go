@@ -45,7 +45,7 @@ Each key has one owner, and all nodes agree on it. Distribution of N keys: a N %
 Sending N calls, each to the owner of a key. Every node has its own counter, which it saves to disk before replying:
   a N, b N, c N answered; median latency N.
 
-Killing process N, node c, with SIGKILL.
+Killing process N, node c, without warning.
   Both other nodes detected the failure in N. The node stays in the ring: a failure does not reassign keys.
   Calls for its keys fail over to the next node on the ring (routing only; data is not replicated): a N, b N, c 0 answered.
 

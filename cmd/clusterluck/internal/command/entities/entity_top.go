@@ -47,7 +47,8 @@ func newEntityTopCommand(e *app.Env) *cobra.Command {
 		Long: `top ranks the keys that were called in the last 30 to 60 seconds, on all hosts. CALLS counts the runs
 of handlers, and WAITING the calls that are queued now. BUSY is the time spent in handlers, and
 SLOWEST the longest handler or commit, including a handler that is still running. To rank all
-keys by size, use entity keys --largest. top exits 6 if a host is missing from the result.`,
+keys by size, use entity keys --largest. top exits 6 if a host is down or does not reply.
+Among replicas that cannot reach each other, it ranks the keys of one, and names the others.`,
 		Example: "  clusterluck entity top\n  clusterluck entity top cart --limit 20 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -271,7 +271,7 @@ func (d *show) tally(answered map[string]int) string {
 // kill kills the last node, and waits until the others report it down.
 func (d *show) kill(ctx context.Context) error {
 	victim := d.nodes[len(d.nodes)-1]
-	d.say("\nKilling process %d, node %s, with SIGKILL.", victim.PID(), victim.ID)
+	d.say("\nKilling process %d, node %s, without warning.", victim.PID(), victim.ID)
 	began := time.Now()
 	victim.Kill()
 	err := until(ctx, "the killed node was not detected as down", func(ctx context.Context) bool {

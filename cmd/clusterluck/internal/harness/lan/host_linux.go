@@ -18,7 +18,7 @@ import (
 // returns a loopback network, and the reason in why.
 func Open() (n Net, why error, err error) {
 	s := &netSwitch{ended: make(chan struct{})}
-	if _, why = s.Add("", ""); why == nil {
+	if _, why = s.Add("probe", ""); why == nil {
 		return s, nil, nil
 	}
 	s.Close()
