@@ -8,3 +8,6 @@ func (h *Host) MessagesInMemory() int { return h.forwarder.Undelivered() }
 
 // Queued reports whether the transaction is that of a message or an alarm.
 func (tx *Tx[S]) Queued() bool { return tx.t.delivery != nil }
+
+// FromMemory reports whether the transaction is that of a message that was sent in memory mode.
+func (tx *Tx[S]) FromMemory() bool { return tx.Queued() && tx.t.client != 0 }

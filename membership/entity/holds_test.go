@@ -87,15 +87,18 @@ func TestMoveRepeatsNoMessageOfABusyKey(t *testing.T) {
 	})
 }
 
-// The sender has no store, so its message has no row, and reaches the entity without the owner's scheduler.
-func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
-	relay := entity.Method[string, struct{}]{Kind: "relay", Name: "deposit"}
-	relays := entity.Kind[int]{Name: "relay", Handlers: []entity.Handler[int]{
-		entity.Handle(relay, func(_ context.Context, tx *entity.Tx[int], to string) (struct{}, error) {
+// A relay has no store, so its message has no row, and reaches the entity without the owner's scheduler.
+var (
+	relayDeposit = entity.Method[string, struct{}]{Kind: "relay", Name: "deposit"}
+	relayKind    = entity.Kind[int]{Name: "relay", Handlers: []entity.Handler[int]{
+		entity.Handle(relayDeposit, func(_ context.Context, tx *entity.Tx[int], to string) (struct{}, error) {
 			deposit.Send(tx, to, 1)
 			return struct{}{}, nil
 		}),
 	}}
+)
+
+func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
 	for name, tt := range map[string]struct {
 		stored      bool          // the previous owner's message
 		work, delay time.Duration // of each handler, and from the move to the second message
@@ -108,26 +111,53 @@ func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
 				ctx, node, key := t.Context(), b.Node("n1"), b.keyOf("n2")
-				testenv.Must(entity.Start(ctx, node, relays))
+				testenv.Must(entity.Start(ctx, node, relayKind))
 				elapse(time.Second)
 				var j journal
 				b.onDeposit.Store(j.hook(tt.work, nil))
 				if tt.stored {
 					b.enqueueEach(1, key)
 				} else {
-					testenv.Must(relay.Call(ctx, node, "r", key))
+					testenv.Must(relayDeposit.Call(ctx, node, "r", key))
 				}
 				j.await(t, 1, 2*time.Second)
 				go b.hosts["n2"].Drain(ctx)
 				elapse(tt.delay)
 				b.wantBalance(key, 0) // the new owner now has a state that is about to be replaced
-				testenv.Must(relay.Call(ctx, node, "r", key))
+				testenv.Must(relayDeposit.Call(ctx, node, "r", key))
 				elapse(2*tt.work + time.Second)
 				j.wantFirstAttempts(t, 2)
 				b.wantBalance(key, 2)
 			})
 		})
 	}
+}
+
+func TestMessageFromMemoryRepeatsNoJobOfASeparatedReplica(t *testing.T) {
+	const backlog, work = 20, 2 * time.Second
+	withSeparated(t, func(t *testing.T, b *bank) {
+		ctx, nodes := t.Context(), b.Nodes()
+		for _, node := range nodes {
+			testenv.Must(entity.Start(ctx, node, relayKind))
+		}
+		b.deposit("k", 1, 1)
+		var stored journal
+		runStored := *stored.hook(work, nil)
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			if tx.FromMemory() { // like a call, it can lose to a job that starts meanwhile
+				return spend(ctx, work)
+			}
+			return runStored(tx)
+		}))
+		b.enqueueEach(backlog, "k")
+		for _, node := range nodes {
+			elapse(5 * work)
+			testenv.Must(relayDeposit.Call(ctx, node, "r", "k"))
+		}
+		elapse(backlog * work)
+		stored.wantFirstAttempts(t, backlog)
+		b.wantBalance("k", 1+backlog+3)
+	})
 }
 
 // The leases end after more rows are due than any single read returns.

@@ -23,13 +23,17 @@ type contention struct {
 
 // prepareRun is like prepare for a.run.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
+	fromMemory := a.run.Invocation.Message != "" && a.run.Invocation.Store == ""
 	// This precedes the read of the epoch, which the end of a hold changes.
-	if inv := &a.run.Invocation; inv.Message != "" && inv.Store == "" {
+	if fromMemory {
 		if err := a.admitFromMemory(); err != nil {
 			return false, err
 		}
 	}
 	epoch, separated := a.pool.config.Tasks.Contention()
+	if separated && fromMemory { // it has no lease, so it must yield to the jobs that have one
+		return a.prepareUpdate(ctx, commit.Latest)
+	}
 	if a.run.Delivery && a.contention.epoch != epoch {
 		return a.prepareDelivery(ctx, epoch, separated)
 	}

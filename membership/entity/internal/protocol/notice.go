@@ -2,7 +2,8 @@ package protocol
 
 import "slices"
 
-// A Notice tells a host about the queue in its store, sooner than a poll would. It may be lost.
+// A Notice tells a host about the queue in its store, sooner than a poll would, or about holds that the
+// store does not show. It may be lost.
 type Notice struct {
 	Store    string        `cbor:"1,keyasint"`           // the ID of the sender's store
 	Messages []SentMessage `cbor:"2,keyasint,omitempty"` // just committed, and not yet due

@@ -94,7 +94,7 @@ func (c *courier) post(kind string, to route.Host, add func(*protocol.Notice)) {
 }
 
 // send sends the notices to one server until there are none. It ignores errors, as of a host of an earlier
-// release, because a notice only saves time.
+// release, because the receiver also polls for rows, and the notice of a hold is repeated.
 func (c *courier) send(ref string) {
 	kernel := c.config.Routes.Router(c.config.Kind).Cluster().Kernel()
 	for p := c.take(ref); !p.since.IsZero(); p = c.take(ref) {
