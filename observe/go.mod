@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270101052320-19f719a20653
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270101063355-e6861800cc12
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270101052320-19f719a20653
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
