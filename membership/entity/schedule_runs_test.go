@@ -2,6 +2,7 @@ package entity_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -254,7 +255,11 @@ func (l *runLedger) isUpdate(h *keyHistory, i int) bool {
 	w := h.writes[i]
 	var since time.Time // a run that ends during the host's previous write is committed by this one
 	for _, earlier := range h.writes[:i] {
-		if earlier.host == w.host {
+		switch {
+		case earlier.host != w.host:
+		case errors.Is(earlier.err, entity.ErrConflict): // that has discarded all uncommitted runs
+			since = earlier.at
+		default:
 			since = earlier.at.Add(-loadTime)
 		}
 	}
