@@ -79,10 +79,10 @@ func (s *schedule) progressHandlers() []entity.Handler[scheduleState] {
 }
 
 // backlogPace returns the time that one message of the backlog may take. If MaxActive is low, the other
-// keys can evict the receiver after each, and the next has to activate it over the network.
+// keys can evict the receiver after each, and the next has to activate it. That takes two more round trips.
 func (s *schedule) backlogPace() time.Duration {
 	if s.kind.MaxActive > 0 {
-		return backlogWork + 200*time.Millisecond
+		return backlogWork + 200*time.Millisecond + 4*s.delay
 	}
 	return backlogWork
 }

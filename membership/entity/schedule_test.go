@@ -182,6 +182,7 @@ type schedule struct {
 	path         queuePath
 	runs         *runLedger
 	pace         time.Duration // the longest pause between changes
+	delay        time.Duration // the longest delay of the network, in each direction
 	seedRestarts bool          // the only seed is the first host
 	large        bool          // further members make the hosts settle through a coordinator
 	faulty       bool
@@ -224,7 +225,8 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	}
 	seeds := [][]string{{"n1:7022"}, {"n1:7022"}, {"h1:7022"}}[r.IntN(3)]
 	s.seedRestarts = seeds[0] != "n1:7022"
-	delay, disks := []time.Duration{0, 5 * ms, 60 * ms}[r.IntN(3)], r.IntN(4) == 0
+	s.delay = []time.Duration{0, 5 * ms, 60 * ms}[r.IntN(3)]
+	disks := r.IntN(4) == 0
 	// Time stops with the test, so the commits and handlers that outlive the nodes must end before.
 	t.Cleanup(func() { elapse(time.Second) })
 	s.cluster = clustertest.Config{Seed: seed, Node: func(c *membership.Config) {
@@ -237,8 +239,8 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 		}
 	}}.New(t, 1)
 	s.client, s.began = s.cluster.Node("n1"), s.runs.began
-	s.cluster.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay})
-	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t, seeds %v", s.pace, s.kind.Idle, s.kind.MaxActive, delay, disks, seeds)
+	s.cluster.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: s.delay})
+	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t, seeds %v", s.pace, s.kind.Idle, s.kind.MaxActive, s.delay, disks, seeds)
 	s.store = &faultyStore{Memory: storetest.NewMemory(), delay: []time.Duration{0, 2 * ms, 30 * ms}[r.IntN(3)]}
 	if s.mode == storeMode {
 		s.kind.Store = s.store
