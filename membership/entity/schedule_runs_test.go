@@ -258,7 +258,9 @@ func (l *runLedger) isUpdate(h *keyHistory, i int) bool {
 		switch {
 		case earlier.host != w.host:
 		case errors.Is(earlier.err, entity.ErrConflict): // that has discarded all uncommitted runs
-			since = earlier.at
+			since = earlier.at.Add(time.Nanosecond)
+		case w.at.Sub(earlier.at) > loadTime: // a run that was waiting would have been committed sooner
+			since = earlier.at.Add(time.Nanosecond)
 		default:
 			since = earlier.at.Add(-loadTime)
 		}
