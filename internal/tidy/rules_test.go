@@ -6,7 +6,7 @@ const (
 	project = "github.com/clusterluck/clusterluck"
 
 	fileLinesMax = 800 // lines of a Go file: a backstop, not a target
-	funcLinesMax = 70  // lines of a function
+	funcLinesMax = 70  // lines of a function, without blank lines and comments
 )
 
 // A module is one row of the table of modules. A nil list allows anything.
