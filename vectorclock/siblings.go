@@ -49,7 +49,7 @@ type writer[V any] struct {
 
 // Put records value as the next write by actor, and returns the dot of that write. The
 // write supersedes the values that context covers; concurrent values remain as
-// siblings. Pass the [Siblings.Context] from an earlier read, or an empty Clock if
+// siblings. Pass the [Siblings.Context] from an earlier read, or nil if
 // nothing was read. For a client that writes again without reading, use
 // [Siblings.PutAck].
 //
@@ -61,6 +61,9 @@ type writer[V any] struct {
 // dot, and the replicas diverge without noticing, unless they merge with
 // [Siblings.SyncValues].
 func (s *Siblings[V]) Put(context *Clock, actor string, value V) (Dot, error) {
+	if context == nil {
+		context = new(Clock)
+	}
 	if err := checkActor(actor); err != nil {
 		return Dot{}, fmt.Errorf("vectorclock: %w", err)
 	}

@@ -30,6 +30,9 @@ const laneMark = "~ack"
 // [ErrActor], also if the name of a lane would exceed [MaxActorLen], or [ErrCount]. On
 // error s is unchanged, and context never changes.
 func (s *Siblings[V]) PutAck(context *Clock, actor string, value V) (Clock, error) {
+	if context == nil {
+		context = new(Clock)
+	}
 	if err := checkActor(actor); err != nil {
 		return Clock{}, fmt.Errorf("vectorclock: %w", err)
 	}

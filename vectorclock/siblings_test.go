@@ -360,3 +360,21 @@ func TestSupersededValuesAreCollected(t *testing.T) {
 	}
 	runtime.KeepAlive(&s)
 }
+
+func TestNilContextSupersedesNothing(t *testing.T) {
+	var s vectorclock.Siblings[string]
+	if _, err := s.Put(nil, "a", "first"); err != nil {
+		t.Fatal(err)
+	}
+	ack, err := s.PutAck(nil, "a", "second")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got := s.Len(); got != 2 {
+		t.Errorf("got %d siblings, want 2", got)
+	}
+	if got := ack.Count("a"); got != 0 {
+		t.Errorf("the acknowledgment covers %d writes that its client has not seen, want 0", got)
+	}
+}
