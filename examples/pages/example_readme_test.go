@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -18,7 +19,10 @@ func Example_callKey() {
 
 	cookie := transport.NewCookie() // the secret that all nodes share
 	start := func(id string, seeds ...string) *membership.Cluster {
-		node, err := membership.Start(ctx, membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds})
+		node, err := membership.Start(ctx, membership.Config{
+			ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds,
+			Logger: slog.Default(), // reports lost casts, crashed servers and unreachable seeds
+		})
 		if err != nil {
 			log.Fatal(err)
 		}
