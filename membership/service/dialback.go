@@ -94,6 +94,8 @@ func (d *dialBack) run(ctx context.Context) {
 				round.Go(func() { d.ask(ctx, m.ID) })
 			}
 		}
+
+		// A failed dial takes longer than a successful one, so the first replies of a round would mislead.
 		round.Wait()
 		refusers := d.announce(ctx)
 		if len(refusers) == 0 {
@@ -103,10 +105,17 @@ func (d *dialBack) run(ctx context.Context) {
 		failures++
 		if failures == dialBackRounds || failures > dialBackRounds && time.Since(warned) >= adviceInterval {
 			warned = time.Now()
-			d.node.Logger().Warn("this replica cannot be dialed, so it serves a kind only while no other replica can: "+networkAdvice,
-				"addr", d.node.Addr(), "from", refusers)
+			d.warn(refusers)
 		}
 	}
+}
+
+func (d *dialBack) warn(refusers []string) {
+	fault := "this replica cannot be dialed by one replica, whose outgoing connections may be blocked: "
+	if d.undialable.Load() {
+		fault = "this replica cannot be dialed, so it serves a kind only while no other replica can: "
+	}
+	d.node.Logger().Warn(fault+networkAdvice, "addr", d.node.Addr(), "from", refusers)
 }
 
 // needsAnswer reports whether a member has a direct link, and has not yet dialed this replica. Without
@@ -118,7 +127,7 @@ func (d *dialBack) needsAnswer(id string) bool {
 	return id != d.node.ID() && link.Connected && link.Via == "" && !d.dialed[id]
 }
 
-// ask has a connected replica dial this one, and announces the result. A request that fails, as at a
+// ask has a connected replica dial this one, and records the result. A request that fails, as at a
 // replica of an earlier release, changes nothing.
 func (d *dialBack) ask(ctx context.Context, id string) {
 	asking, cancel := context.WithTimeout(ctx, dialBackWait)
@@ -131,19 +140,18 @@ func (d *dialBack) ask(ctx context.Context, id string) {
 	d.mu.Lock()
 	d.dialed[id] = dialed
 	d.mu.Unlock()
-	d.announce(ctx)
 }
 
 // announce updates the node's metadata, and returns the replicas that cannot dial this one. The last
 // result stands while no replica that has replied is registered.
 //
-// Replies arrive concurrently. The lock covers both the count and the write, or an older count could
+// A join can overlap with a round. The lock covers both the count and the write, or an older count could
 // overwrite a newer one in the metadata.
 func (d *dialBack) announce(ctx context.Context) (refusers []string) {
 	d.announcing <- struct{}{}
 	defer func() { <-d.announcing }()
 	refusers, replies := d.tally()
-	undialable := len(refusers) > 0
+	undialable := isUndialable(len(refusers), replies)
 	if replies == 0 || undialable == d.undialable.Load() {
 		return refusers
 	}
@@ -155,6 +163,16 @@ func (d *dialBack) announce(ctx context.Context) (refusers []string) {
 		d.undialable.Store(undialable)
 	}
 	return refusers
+}
+
+// isUndialable reports whether failed dials are the fault of their target. If a single replica fails
+// where another succeeds, the likelier cause is that it cannot dial out. Blaming its targets would give
+// it every key.
+func isUndialable(refusals, replies int) bool {
+	if refusals == 1 {
+		return replies == 1
+	}
+	return refusals > 1
 }
 
 // tally forgets the replicas that are no longer registered. It returns the sorted IDs of those that cannot

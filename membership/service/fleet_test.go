@@ -89,6 +89,7 @@ type fleet struct {
 
 	hosts, total int
 	undialable   sync.Map // the hosts that drop the packets of new connections, as behind NAT
+	noEgress     sync.Map // the hosts that can dial no other host
 
 	mu  sync.Mutex
 	log strings.Builder // warnings and errors
@@ -129,15 +130,19 @@ func (f *fleet) must(err error) {
 	}
 }
 
-// A firewall is a network on which a dial to an undialable host of the fleet times out.
+// A firewall is a network on which a dial to an undialable host of the fleet, or from a host
+// without egress, times out.
 type firewall struct {
 	transport.Network
 	fleet *fleet
+	host  string
 }
 
 func (w firewall) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(addr)
-	if _, dropped := w.fleet.undialable.Load(host); dropped {
+	_, undialable := w.fleet.undialable.Load(host)
+	_, noEgress := w.fleet.noEgress.Load(w.host)
+	if undialable || noEgress && host != w.host {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -150,7 +155,7 @@ func (f *fleet) next() *replica {
 	f.hosts++
 	r.config.Kinds = []service.Kind{service.Host(storedCounter("x", r.db))}
 	r.config.Node = membership.Config{
-		Addr: r.host + ":7022", Network: firewall{f.network.Host(r.host), f}, ForgetAfter: 2 * time.Minute,
+		Addr: r.host + ":7022", Network: firewall{f.network.Host(r.host), f, r.host}, ForgetAfter: 2 * time.Minute,
 		Logger: slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if f.change != nil {

@@ -177,6 +177,28 @@ func TestReplicaTakesKeysOnceItCanBeDialed(t *testing.T) {
 	})
 }
 
+func TestReplicaThatCannotDialOutDoesNotGetAllKeys(t *testing.T) {
+	for healthy := 2; healthy <= 3; healthy++ {
+		inFleet(t, func(f *fleet) {
+			oldest := f.startWith("x")
+			f.noEgress.Store(oldest.host, true)
+			for range healthy {
+				f.startWith("x")
+			}
+			f.pass(time.Minute)
+
+			f.servesAllKeys(oldest.Node())
+			f.servesAllKeys(f.startClient().Node())
+			for _, r := range f.live[:1+healthy] {
+				if r.active() == 0 {
+					f.Errorf("%s has no keys, want a share for each of %d replicas", r.host, 1+healthy)
+				}
+			}
+			f.wantAdvice("this replica cannot be dialed by one replica")
+		})
+	}
+}
+
 // A member of an earlier release lacks the metadata, and gives keys to every host.
 func TestUndialableReplicaKeepsItsKeysBesideAnEarlierRelease(t *testing.T) {
 	inFleet(t, func(f *fleet) {
