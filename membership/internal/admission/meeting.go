@@ -84,14 +84,14 @@ func (f *Facts) Meet(in Invitation) (v Verdict) {
 		return Verdict{"sender-fenced", Fence, senderRemoval}
 	case senderRemoval != 0:
 		return Verdict{"sender-removed", Reject, senderRemoval}
-	case !sameRing && f.Past.Left(in.Ring) && !remnant:
+	case !sameRing && f.Past.Left(in.Ring) && !remnant && !f.mayReturn():
 		return Verdict{"former-ring", Reject, message.Removed}
 	case f.StaysOut:
 		return Verdict{"stays-out", Reject, message.StaysOut}
 	case ownRemoval != 0 && sameRing && in.Peer != nil:
 		// The Meet is the node's first news of its removal.
 		return Verdict{"removed-here", TakeNotice, message.Removed}
-	case evicted && f.strayFrom(in.From) && f.Readmit, remnant:
+	case evicted && f.Readmit && (f.Alone || f.strayFrom(in.From)), remnant:
 		return Verdict{"stray-returns", Reclaim, message.Removed}
 	case evicted && f.strayFrom(in.From):
 		return Verdict{"stray-stops", Abdicate, message.Removed}
@@ -99,6 +99,16 @@ func (f *Facts) Meet(in Invitation) (v Verdict) {
 		return Verdict{"removed-there", Reject, message.Removed}
 	}
 	return rule("automatic", Accept)
+}
+
+// mayReturn reports whether a node is open to the rings that it was in before, as it would be if it dialed
+// them. The only seed of a cluster dials no node, and a newcomer may reach it before the members do. A node
+// that has moved, by its own seeds or by an explicit meeting, must not merge its new cluster with the old.
+func (f *Facts) mayReturn() bool {
+	if f.Alone {
+		return !f.StaysOut
+	}
+	return f.Past.JoinedAsSeed
 }
 
 // leftBehind reports whether the sender of an invitation has stayed in a ring that this member gave up

@@ -8,7 +8,7 @@ import (
 )
 
 // A Past is a node's memory of the rings that it left or was removed from. The node informs
-// the members that missed its exit, and only an explicit meeting brings it back.
+// the members that missed its exit.
 type Past struct {
 	Own     *placement.Entry // the merged entries of all Exits
 	RingIDs []*placement.Entry
@@ -17,6 +17,10 @@ type Past struct {
 	// Exits keeps the entries of unrelated rings apart. An operation in one ring must not
 	// supersede those of another: once it is collected, a merge would bring them back.
 	Exits []Exit
+
+	// JoinedAsSeed reports whether the node has entered its current ring, after the last exit,
+	// by answering another node's automatic meeting.
+	JoinedAsSeed bool
 
 	ring message.Identity // has the IDs of RingIDs
 }

@@ -26,6 +26,8 @@ type savedState struct {
 	PastEpoch uint64         `cbor:"8,keyasint,omitempty"`
 
 	PastExits []admission.Exit `cbor:"9,keyasint,omitempty"` // only if there are several
+
+	JoinedAsSeed bool `cbor:"10,keyasint,omitempty"`
 }
 
 // StateVersion returns the oldest file version that can hold s. A release without eras would
@@ -42,6 +44,7 @@ func MarshalState(s effect.State) ([]byte, error) {
 	saved := &savedState{
 		Ring: s.Ring, Rec: &s.Rec, Entries: slices.Collect(s.Entries.All()), Recs: slices.Collect(s.Recs.All()),
 		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, PastEpoch: s.Past.Epoch, Epoch: s.Epoch,
+		JoinedAsSeed: s.Past.JoinedAsSeed,
 	}
 	if len(s.Past.Exits) > 1 {
 		saved.PastExits = s.Past.Exits
@@ -67,6 +70,7 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 		}
 	}
 	s.Past.Exits = saved.PastExits
+	s.Past.JoinedAsSeed = saved.JoinedAsSeed
 	for _, e := range saved.Entries {
 		s.Entries.Set(e)
 	}

@@ -108,8 +108,14 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 		reject(message.Busy)
 		return
 	}
+	if f.Alone && !f.Writing && len(n.past.RingIDs) > 0 {
+		n.past.JoinedAsSeed = m.Auto // saved together with the node's new entry
+	}
 	n.enter(now, in, out, func(now time.Time, err error, out *effect.Output) {
 		if err != nil {
+			if n.Alone() {
+				n.past.JoinedAsSeed = false
+			}
 			reject(message.Busy)
 			return
 		}

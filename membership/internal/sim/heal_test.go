@@ -85,3 +85,33 @@ func TestLateMergeIsNotIdleness(t *testing.T) {
 		}
 	}
 }
+
+// The only seed of a cluster dials no node, so it can return only when a member dials it.
+func TestOnlySeedRejoinsWhenItIsDialed(t *testing.T) {
+	const s = time.Second
+	leave := sim.Step{At: 10 * s, Do: sim.Leave}
+	restart := sim.Step{At: 12 * s, Do: sim.Crash, For: s}
+	// Host 3 is the newcomer. It is cut off from the start.
+	newcomerAt := func(at time.Duration) sim.Step { return sim.Step{Do: sim.Split, N: 0b1000, For: at} }
+	membersCutOff := sim.Step{At: 11 * s, Do: sim.Split, N: 0b0110, For: 60 * s}
+
+	for name, steps := range map[string][]sim.Step{
+		"a member dials first":     {newcomerAt(120 * s), leave, restart},
+		"a newcomer dials first":   {newcomerAt(14 * s), leave, membersCutOff, restart},
+		"it restarts in between":   {newcomerAt(14 * s), leave, membersCutOff, restart, {At: 60 * s, Do: sim.Crash, For: s}},
+		"evicted without its disk": {{At: 10 * s, Do: sim.Crash, N: int(sim.EmptyDisk), For: 110 * s}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			plan := sim.Plan{Core: core.Config{Durable: true, RemoveDownAfter: 80 * s, AutoReadmit: true}, Steps: steps, End: 125 * s, OneRing: true}
+			for _, id := range []string{"n00", "n01", "n02", "n03"} {
+				plan.Hosts = append(plan.Hosts, sim.Host{Node: id, Join: []int{0}})
+			}
+			for seed := range testenv.Size[uint64](5, 100, 1000) {
+				plan.Seed = seed
+				if failure := playStrictly(plan); failure != nil {
+					t.Fatal(failure)
+				}
+			}
+		})
+	}
+}

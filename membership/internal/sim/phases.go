@@ -139,6 +139,9 @@ func (r *Run) rest() {
 	}
 	r.checkReloads()
 	r.checkStrays()
+	if members := len(r.cluster()); r.plan.OneRing && members < len(r.plan.Hosts) {
+		r.fail(Heals, "a ring has only %d of the %d hosts", members, len(r.plan.Hosts))
+	}
 }
 
 // awaitSearches waits until every seed search has completed a round in which no

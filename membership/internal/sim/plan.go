@@ -29,7 +29,8 @@ type Plan struct {
 	// in other plans.
 	Platform Platform
 
-	Client bool // a client follows the ring
+	Client  bool // a client follows the ring
+	OneRing bool // all hosts must end in one ring, because each may rejoin and has a seed that leads there
 
 	onlyConvergence bool // other violations do not end the run; see [Converges]
 }

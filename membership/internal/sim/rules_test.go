@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
@@ -21,7 +22,6 @@ var directed = []struct {
 	{"Meet/sender-moved", "forks", 1875, "0,1,7,8,15,23"},
 	{"Meet/removed-here", "deployment", 484, "1,2,3,4,5,6,7,8,9"},
 	{"Meet/stray-stops", "mixed", 681, "1"},
-	{"Meet/removed-there", "deployment", 1534, "2,3,6,7,10,11,12,14"},
 	{"Answer/sender-removed", "mixed", 645, "81,82,83,85,97"},
 	{"Welcome/removed-there", "deployment", 60, "0,2,4,5,6,7,8,9,10,11,12,13,14"},
 	{"Welcome/return-overruled", "forks", 2640, "6,11,20,22,29,36,41,47"},
@@ -90,12 +90,26 @@ func TestEveryRuleIsReached(t *testing.T) {
 			return plan
 		})
 	}
+	reach(sim.ParseRule("Meet/removed-there"), removedSeed)
 	for _, rule := range specifiedRules(t) {
 		if !slices.Contains(reachedInCore, rule.String()) {
 			reach(rule, sim.Draw)
 		}
 	}
 	t.Logf("%d plans:\n%s", all.Runs, all.RuleTable())
+}
+
+// removedSeed returns a plan in which the only seed is removed, and restarts without its disk.
+func removedSeed(seed uint64) sim.Plan {
+	const s = time.Second
+	return sim.Plan{
+		Seed: seed, End: 30 * s,
+		Hosts: []sim.Host{{Node: "n00"}, {Node: "n01", Join: []int{0}}, {Node: "n02", Join: []int{0}}},
+		Steps: []sim.Step{
+			{At: 10 * s, Do: sim.Crash, N: int(sim.EmptyDisk), For: 10 * s},
+			{At: 15 * s, Do: sim.Remove, Host: 1},
+		},
+	}
 }
 
 // specifiedRules returns the rules of the specification, which package admission compares with its code.
