@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -102,6 +103,52 @@ func TestLeaseSurvivesPartitionsAndCrashes(t *testing.T) {
 	})
 }
 
+// A restore takes the lock's state back, but not the highest token that the resource has seen.
+func TestTokensGrowAcrossARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kind := semaphores(nil)
+		env := strict.Start(t, kind)
+		lock := semaphore{env.Node(), "l", 1, time.Minute}
+		var r resource
+		writeLocked := func(value string) lease {
+			t.Helper()
+			l := mustAcquire(t, lock)
+			if err := errors.Join(r.write(l, value), lock.release(t.Context(), l)); err != nil {
+				t.Errorf("the holder's write %s: %v", value, err)
+			}
+			return l
+		}
+
+		writeLocked("before the backup")
+		backup := entitytest.State(env, kind, lock.name)
+		var stale lease
+		for range 50 {
+			stale = writeLocked("after the backup")
+		}
+
+		env.Advance(time.Second) // the time that the restore takes
+		entitytest.Seed(env, kind, lock.name, backup)
+
+		writeLocked("after the restore")
+		if err := r.write(stale, "stale"); !errors.Is(err, errStale) {
+			t.Errorf("a write with a lease from before the restore: %v, want %v", err, errStale)
+		}
+	})
+}
+
+func TestTokensGrowOnAHostWhoseClockIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kind := semaphores(nil)
+		env := strict.Start(t, kind)
+		last := uint64(time.Now().Add(time.Hour).UnixMicro())
+		entitytest.Seed(env, kind, "l", slots{Token: last})
+
+		if next := mustAcquire(t, semaphore{env.Node(), "l", 1, time.Minute}); next.Token <= last {
+			t.Errorf("token %d follows %d", next.Token, last)
+		}
+	})
+}
+
 // lossyStore loses the reply to every fifth write.
 type lossyStore struct {
 	entity.TxStore
@@ -169,9 +216,9 @@ func TestInvalidSemaphoreIsRefused(t *testing.T) {
 
 // The program runs as a user would start it, on loopback.
 func TestRun(t *testing.T) {
-	want := regexp.MustCompile(`^a holds the lock with token 1, and is paused
-b holds the lock with token 2, and writes
-a resumes and writes: stale fencing token: got 1, want at least 2
+	want := regexp.MustCompile(`^a holds the lock with token (\d+), and is paused
+b holds the lock with token (\d+), and writes
+a resumes and writes: stale fencing token: got (\d+), want at least (\d+)
 a cannot renew its lease
 the report is "written by b"
 worker 1 holds slot 0
@@ -183,7 +230,11 @@ $`)
 	if err := run(t.Context(), &out); err != nil {
 		t.Fatal(err)
 	}
-	if !want.MatchString(out.String()) {
-		t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
+	tokens := want.FindStringSubmatch(out.String())
+	if tokens == nil {
+		t.Fatalf("printed\n%s\nwant\n%s", out.String(), want)
+	}
+	if granted, refused := tokens[1:3], tokens[3:5]; !slices.Equal(granted, refused) {
+		t.Errorf("the refusal names the tokens %v, want %v", refused, granted)
 	}
 }

@@ -32,8 +32,7 @@ type lease struct {
 	Expires time.Time `cbor:"expires"`
 }
 
-// slots is the stored state of a semaphore. A slot whose lease has expired is free. The state
-// is never deleted, because its tokens would then repeat.
+// slots is the stored state of a semaphore. A slot whose lease has expired is free.
 type slots struct {
 	Leases []lease `cbor:"leases"`
 	Token  uint64  `cbor:"token"` // the last one issued
@@ -61,7 +60,11 @@ func semaphores(store entity.Store) entity.Kind[slots] {
 			if err != nil {
 				return lease{}, err
 			}
-			s.Token++ // the caller receives the token only once it has committed
+
+			// A counter alone would go back when the state is restored from a backup, and the time
+			// alone when the key moves to a host whose clock is behind. The caller receives the
+			// token only once it has committed.
+			s.Token = max(s.Token+1, uint64(time.Now().UnixMicro()))
 			s.Leases[slot] = lease{Slot: slot, Token: s.Token, Expires: time.Now().Add(r.TTL)}
 			return s.Leases[slot], nil
 		}),
