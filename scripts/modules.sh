@@ -35,3 +35,17 @@ siblings() {
 final_versions() {
 	git tag --list --sort=version:refname 'v[0-9]*' | sed /-/d
 }
+
+# repository_path URL prints the host and the path of a git URL, in the form of a module path.
+repository_path() {
+	case $1 in
+	*://*) sed -E 's#^[^/]*://([^/]*@)?([^/:]*)(:[0-9]*)?#\2#' <<<"$1" ;;
+	*) sed -E 's#^([^/]*@)?([^/:]+):/?#\2/#' <<<"$1" ;; # as in git@host:path
+	esac | sed -E 's#(\.git)?/*$##'
+}
+
+# replace_path OLD NEW replaces a module path in the files that standard input lists. It skips
+# generated protobuf code, whose descriptor holds the path together with its length.
+replace_path() {
+	sed '/\.pb\.go$/d' | tr '\n' '\0' | OLD=$1 NEW=$2 xargs -0 perl -pi -e 's/\Q$ENV{OLD}\E/$ENV{NEW}/g'
+}

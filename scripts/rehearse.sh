@@ -61,7 +61,8 @@ refuse() {
 release() {
 	local dir
 	echo "-- release $1"
-	scripts/release.sh "$1" | sh -eux
+	scripts/release.sh "$1" 2>"$tmp/warnings" | sh -eux || fail "cannot release $1: $(cat "$tmp/warnings")"
+	grep -F 'warning: origin is' "$tmp/warnings" || fail "scripts/release.sh did not warn of the temporary origin"
 	[ "$(git describe --tags --match 'v*')" = "$1" ] || fail "make dist would not stamp $1"
 	grep -m 1 '^## ' CHANGELOG.md | grep -F "## $1 (" || fail "the changelog does not start with $1"
 	if git grep -nE "$root\S*@main|No version is tagged yet" -- '*.md' ':!docs/appendix'; then
@@ -112,6 +113,11 @@ git clone -q -c user.name=rehearsal -c user.email=rehearsal@example.com "$tmp/re
 cd "$tmp/tree"
 for wrong in '' v2.0.0 v0.1 v0.1.0.1 v0.01.0 v1.0.0-rc v1.0.0-rc.01 v1.0.0-beta.1; do
 	refuse "$wrong"
+done
+
+# None of these origins deserves a warning.
+for url in "https://$root" "https://user@$root.git/" "git@${root/\//:}.git" "ssh://git@${root/\//:22/}"; do
+	[ "$(repository_path "$url")" = "$root" ] || fail "$url is not recognized as $root"
 done
 
 # Rehearse the version that comes next.

@@ -106,6 +106,21 @@ verify() {
 	git diff --quiet HEAD || fail "a go.sum is incomplete"
 }
 
+# warn_of_origin warns if the push would not publish the version. That is no error, because
+# origin may be mirrored to the public repository.
+warn_of_origin() {
+	local url origin="not set"
+	if url=$(git remote get-url --push origin 2>/dev/null); then
+		origin=$(repository_path "$url")
+	fi
+	[ "$origin" != "$root" ] || return 0
+	cat >&2 <<-END
+		release.sh: warning: origin is $origin, but the module path is $root.
+		Nobody can fetch $version until it is in a public repository at https://$root.
+		Before you push, read docs/internals/releasing.md#before-the-first-release.
+	END
+}
+
 version=${1-}
 number='(0|[1-9][0-9]*)'
 # From v2 on, Go requires the major version in the module path.
@@ -146,4 +161,5 @@ git fetch -q --no-tags "$tmp/tree" main
 git merge -q --ff-only FETCH_HEAD
 # One transaction creates all the tags, or none.
 printf 'create refs/tags/%s HEAD\n' "${tags[@]}" | git update-ref --stdin
+warn_of_origin
 echo "git push --atomic origin main ${tags[*]}"

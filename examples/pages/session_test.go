@@ -41,7 +41,7 @@ var (
 	servingPattern = regexp.MustCompile(`msg=serving http=(\S+) addr=(\S+)\n`)
 	warningPattern = regexp.MustCompile(`\b(WARN|ERROR)\b`)
 	elapsedPattern = regexp.MustCompile(`\t[\d.]+s\n`)
-	modulePattern  = regexp.MustCompile(`(?m)^github\.com/clusterluck/\S+ (.*)$`)
+	modulePattern  = regexp.MustCompile(`(?m)^\Qgithub.com/clusterluck/clusterluck\E\S* (.*)$`)
 	tagPattern     = regexp.MustCompile(`^v\d+\.\d+\.\d+(-rc\.\d+)?$`)
 )
 

@@ -107,8 +107,7 @@ func buildPrograms(t *testing.T) (old, current string) {
 // checkOut returns a directory with the files of a release, and with one program of this checkout.
 func checkOut(t *testing.T, release, program string) string {
 	tree := t.TempDir()
-	runIn(t, root, "git", "archive", "-o", filepath.Join(tree, "tree.tar"), release)
-	runIn(t, tree, "tar", "-xf", "tree.tar")
+	runIn(t, root, "bash", "scripts/unpack.sh", release, tree)
 	must(t, os.CopyFS(filepath.Join(tree, program), os.DirFS(filepath.Join(root, program))))
 	return tree
 }
