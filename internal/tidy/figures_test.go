@@ -53,8 +53,8 @@ func checkSummary(repo *tree, p page, line string) error {
 		}
 	}
 	i := slices.IndexFunc(cells, func(cell string) bool {
-		rest, ok := strings.CutPrefix(cell, contender+" ")
-		return ok && quantity.MatchString(rest)
+		named := strings.HasPrefix(strings.ToLower(cell), contender+" ")
+		return named && quantity.MatchString(cell[len(contender)+1:])
 	})
 	if i < 0 {
 		return fmt.Errorf("%s has no row %q with contender %q", file, m[2], contender)
@@ -104,7 +104,7 @@ func parseNumber(text string) (value, slack float64) {
 
 func TestCheckFigures(t *testing.T) {
 	const tables = "| owner | 26.2 ns (20-30) | lib 231 ns | 8.8x lower |\n" +
-		"| casts | 6.43 k/s | rpc tls 6.84 k/s | - |\n| casts | rpc 9 k/s; erlang 18.6 k/s (18-19) |\n"
+		"| casts | 6.43 k/s | rpc tls 6.84 k/s | - |\n| casts | rpc 9 k/s; Erlang 18.6 k/s (18-19) |\n"
 	var cases []planted
 	for row, want := range map[string]string{
 		`"owner") | 26 ns | lib: 231 ns | 8.9x faster`:                 "",
