@@ -95,8 +95,7 @@ func Example_interceptor() {
 	// Output: true true
 }
 
-// This example finds a seed in a registry and follows the ring. It is shown in
-// docs/how-to/configure-a-node.md and docs/how-to/run-a-cluster-with-seeds.md.
+// This example finds a seed in a registry and follows the ring.
 func Example_ringChanges() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -63,7 +63,7 @@ func Example_zones() {
 	}
 
 	fmt.Println(ring.AppendOwners(nil, "user:7", 3))
-	fmt.Println(ring.AppendZoneOwners(nil, "user:7", 3)) // distinct zones first
+	fmt.Println(ring.AppendBalancedOwners(nil, "user:7", 3)) // evenly over the zones
 	// Output:
 	// [fra-1 fra-2 ams-2]
 	// [fra-1 ams-2 fra-2]

@@ -69,15 +69,15 @@ const intro = `# Reliability
 This page records the latest long run of each check, at the commit that its row names. A single violation fails a row, which then says
 **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
 
-One outcome is counted, but is no violation. When two sides of a partition have evicted each other, a node can *misjudge its side*, and
-leave the larger one. It is a violation only if the node knew that its side was larger, or if the cluster does not converge.
-[Testing](docs/internals/testing.md#limits-of-the-protocol) describes this, and the violations that new seeds can still find.
-
 | check | claim | tested with | violations | commit |
 |---|---|---|---|---|
 `
 
 const usage = `
+One outcome is counted, but is no violation. When two sides of a partition have evicted each other, a node can *misjudge its side*, and
+leave the larger one. It is a violation only if the node knew that its side was larger, or if the cluster does not converge.
+[Testing](docs/internals/testing.md#limits-of-the-protocol) describes this, and the violations that new seeds can still find.
+
 ## Repeating a check
 
 ` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
