@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/keys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
 // code is the part of a host that knows the state's type.
@@ -58,6 +59,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		Timeout: o.timeout, DeliveryTimeout: o.deliveryTimeout, ConfirmPause: h.pause.Confirm,
 		Idle: o.idle, HangTimeout: o.hangTimeout, MaxActive: o.maxActive, MaxQueue: o.maxQueue,
 		Pinned: o.pinned, HasInit: o.hasInit, DormantAfterCall: o.dormantAfterCall,
+		StandIn: func() protocol.Need { return h.drainer.StandIn() },
 	})
 	if !o.hasInit {
 		h.wake = h.pool.Wake
@@ -70,12 +72,13 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	})
 	h.sender = handoff.NewSender(h.life, peers, h.table)
 	h.receiver = handoff.NewReceiver(instance, parts.destination)
-	h.forwarder = handoff.NewForwarder(instance, h.sender, parts.messages, h.pool.DrainHurried)
+	h.forwarder = handoff.NewForwarder(instance, h.sender, parts.messages, h.pool.DrainHurried, h.standsIn)
 	h.settler = handoff.NewSettler(h.life, instance, router, peers, n.exchange, h.table)
 	h.drainer = handoff.NewDrainer(handoff.DrainerConfig{
 		Life: h.life, Instance: instance, Router: router, Announcer: n.announcer,
 		Table: h.table, Settler: h.settler, Receiver: h.receiver, Forwarder: h.forwarder,
-		VerifyStore: h.health.Verify,
+		Exchange: n.exchange, VerifyStore: h.health.Verify,
+		Need: h.pool.Need, Hurried: h.pool.DrainHurried, Resumed: alarms.Wake,
 	})
 	h.admin = &admin.Host{
 		Kind: h.kind, Self: self, Log: h.log,
@@ -99,10 +102,13 @@ func (h *Host) deliveryConfig(n *node, o options, alarms *delivery.Schedule) del
 		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
 		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
-		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
+		MaxAttempts: o.maxAttempts, Paused: func() bool { return h.pause.Paused() || h.standsIn() },
 		Gate: h.gate, Busy: h.busy,
 	}
 }
 
 // busy serves the parts that are created before the pool.
 func (h *Host) busy(key string) bool { return h.pool.Busy(key) }
+
+// standsIn serves the parts that are created before the drainer.
+func (h *Host) standsIn() bool { return h.drainer.StandsIn() }

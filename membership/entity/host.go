@@ -194,7 +194,7 @@ func (h *Host) listen(n *node) (err error) {
 		return err
 	}
 	removeStarter := n.routes.Router(h.kind).SetStarter(h.pool.StartLocal)
-	removeSettler := n.exchange.Add(h.settler)
+	removeDrainer := n.exchange.Add(h.drainer)
 	removeAdmin := n.gateway.Add(h.admin)
 	unregister := h.cluster.RegisterEntityHost(membership.EntityHost{
 		Stats: h.Stats, Drain: h.drainForOperator, Resume: h.drainer.Resume, Awaits: h.table.Awaits,
@@ -204,7 +204,7 @@ func (h *Host) listen(n *node) (err error) {
 		removeStarter()
 		h.discard()
 		removeEntities()
-		removeSettler()
+		removeDrainer()
 		removeAdmin()
 		h.drainer.Close()
 		h.server.Kill()
@@ -257,7 +257,10 @@ func (h *Host) discard() {
 //
 // Drain also waits for a running Kind.FailoverDelay, so give it a longer deadline than that.
 // It waits for running handlers as Kind.Timeout describes, but kills them 5 seconds before its deadline.
-// It hands the messages that exist only in the host's memory to the kind's other hosts, and waits
+// Those handlers can still call other entities: while a kind has no other host, a draining one serves
+// them, and its Drain waits for the handlers of all draining hosts in the cluster.
+//
+// Drain hands the messages that exist only in the host's memory to the kind's other hosts, and waits
 // for their delivery if there is none. During a rollout from memory mode, the last host with a Store
 // keeps its keys until the hosts in memory mode have drained.
 func (h *Host) Drain(ctx context.Context) error {

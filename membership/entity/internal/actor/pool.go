@@ -49,6 +49,9 @@ type Config struct {
 
 	// ConfirmPause reports whether the host knows if delivery is paused. It may block to find out.
 	ConfirmPause func() bool
+
+	// StandIn returns the calls for which a draining host owns keys again, or protocol.NeedNothing.
+	StandIn func() protocol.Need
 }
 
 // Stats holds the counts of a pool; see membership.EntityStats.
@@ -174,7 +177,7 @@ func (p *Pool) KeepActive(key string) {
 	for {
 		epoch, _ := p.config.Table.Current()
 		began := time.Now()
-		switch a, err := p.activate(p.life, key, nil); err {
+		switch a, err := p.activatePinned(key); err {
 		case nil:
 			<-a.done
 			if time.Since(began) > time.Second { // it is not in a crash loop

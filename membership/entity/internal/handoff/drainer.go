@@ -28,6 +28,11 @@ type DrainerConfig struct {
 	Settler   *Settler
 	Receiver  *Receiver
 	Forwarder *Forwarder
+	Exchange  *Exchange
+
+	Need    func() protocol.Need // of the host's running handlers
+	Hurried func() bool          // reports whether a drain is about to run out of time
+	Resumed func()               // is called when the host may start messages and alarms again
 
 	// VerifyStore returns an error if another host provably uses a different store.
 	VerifyStore func(context.Context) error
@@ -40,11 +45,16 @@ type Drainer struct {
 	cluster *membership.Cluster
 	kind    string
 
-	announcing sync.Mutex   // held while the announcement changes, and to write the next three fields
-	unfit      bool         // the host cannot use its store, and another can
-	draining   atomic.Bool  // the host is withdrawn by a drain
-	resumes    atomic.Int64 // counts the drains that were undone
-	byProgram  atomic.Bool  // the program has drained the host, and may be about to exit
+	byProgram atomic.Bool  // the program has drained the host, and may be about to exit
+	waiting   atomic.Int32 // the calls of Drain in progress
+
+	announcing sync.Mutex    // held while the announcement changes, and to write the fields below
+	unfit      bool          // the host cannot use its store, and another can
+	draining   atomic.Bool   // the host is withdrawn by a drain
+	resumes    atomic.Int64  // counts the drains that were undone
+	drained    bool          // a Drain has succeeded since the last of those
+	standIn    atomic.Uint32 // the result of StandIn
+	returns    atomic.Int64  // counts the resumes, and the times that the host has stood in
 }
 
 // NewDrainer returns the drainer of a host that is not announced yet.
@@ -96,7 +106,7 @@ func (d *Drainer) announce(ctx context.Context) error {
 
 // announceLocked announces the host, unless there is still a reason for it to be withdrawn.
 func (d *Drainer) announceLocked(ctx context.Context) error {
-	if d.draining.Load() || d.unfit {
+	if d.draining.Load() && !d.StandsIn() || d.unfit {
 		return nil
 	}
 	return d.Announcer.Announce(ctx, d.kind, d.Instance)
@@ -163,23 +173,28 @@ func (d *Drainer) Drain(ctx context.Context) error {
 	if err := d.awaitSuccessor(ctx); err != nil {
 		return fmt.Errorf("entity: drain %q: %w", d.kind, err)
 	}
+	d.waiting.Add(1)
+	defer d.waiting.Add(-1)
+
 	resumes, err := d.withdraw(ctx)
 	var backoff flow.Backoff
 	for err == nil {
+		returns := d.returns.Load()
 		_, changed := d.Table.Current()
 		h := d.Table.Holdings()
 		// An activation adds its messages before it releases its key, so count them second.
 		finished := h.States == 0 && !h.Receipts && !h.Failover && d.Forwarder.Undelivered() == 0 && !h.Ring.Has(d.cluster.ID())
+		stranded := h.Alone && h.States > 0 && h.States == h.Dormant
 		switch {
 		case d.Life.Err() != nil:
 			err = transport.ErrClosed
 		case d.resumes.Load() != resumes:
 			err = errors.New("the host has resumed")
-		case h.Alone && h.States > 0 && h.States == h.Dormant:
+		case stranded && !d.StandsIn() && d.need(ctx) == protocol.NeedNothing:
 			err = errors.New("the node is standalone")
 		case h.States == 0 && h.Abandoned > 0:
 			return fmt.Errorf("entity: drain %q: %s discarded: %w", d.kind, countStates(h.Abandoned), membership.ErrOut)
-		case finished && d.released(ctx, h.Epoch, resumes) && d.Forwarder.Undelivered() == 0: // a parcel may have arrived
+		case finished && d.released(ctx, h.Epoch, returns) && d.complete(ctx, returns):
 			return nil
 		case !backoff.Wait(ctx, flow.PollMax, changed):
 			err = context.Cause(ctx)
@@ -201,7 +216,11 @@ func (d *Drainer) Resume(ctx context.Context) error {
 	case d.draining.Load():
 		d.draining.Store(false)
 		d.resumes.Add(1)
+		d.returns.Add(1)
+		d.drained = false
+		d.standIn.Store(uint32(protocol.NeedNothing))
 		err = d.announceLocked(ctx)
+		d.Resumed() // a host that stood in keeps its placement
 	}
 	if err != nil {
 		return fmt.Errorf("entity: resume %q: %w", d.kind, err)
@@ -219,19 +238,23 @@ func (d *Drainer) withdraw(ctx context.Context) (resumes int64, err error) {
 	if !d.draining.Swap(true) {
 		resumes := d.resumes.Load()
 		go d.Forwarder.forward(func() bool { return d.resumes.Load() == resumes })
+		go d.followNeed(resumes)
+	}
+	if d.StandsIn() { // for an earlier call of Drain
+		return d.resumes.Load(), nil
 	}
 	return d.resumes.Load(), d.Announcer.Withdraw(ctx, d.kind, d.Instance)
 }
 
 // released reports whether all other hosts have the placement of the epoch, and no batch in flight
 // to this one. It gives up when ctx or the epoch ends.
-func (d *Drainer) released(ctx context.Context, epoch keys.Epoch, resumes int64) bool {
+func (d *Drainer) released(ctx context.Context, epoch keys.Epoch, returns int64) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(epoch.Context, cancel)
 	defer stop()
 	req := protocol.StatusRequest{
-		Drained:    d.Instance.Name + "/" + strconv.FormatInt(resumes, 10),
+		Drained:    d.Instance.Name + "/" + strconv.FormatInt(returns, 10),
 		Remembered: d.Table.RememberedDrains(),
 	}
 	_, missing := d.Settler.survey(ctx, epoch.Placement, epoch.PeerIDs(), req, func(s protocol.Status) bool { return !s.Sending })
@@ -241,7 +264,10 @@ func (d *Drainer) released(ctx context.Context, epoch keys.Epoch, resumes int64)
 // explain returns the error of a drain that ended with cause, and adds what it was waiting for.
 func (d *Drainer) explain(cause error) error {
 	h := d.Table.Holdings()
-	if h.States > 0 && h.Ring.Len() == 0 {
+	if d.StandsIn() {
+		cause = fmt.Errorf("waiting for the running handlers of draining hosts: %w", cause)
+	}
+	if h.States > 0 && (h.Ring.Len() == 0 || d.StandsIn()) {
 		cause = fmt.Errorf("%w: %w", protocol.ErrNoHost, cause)
 	}
 	if n := d.Forwarder.Undelivered(); n > 0 {

@@ -43,6 +43,7 @@ type Forwarder struct {
 	sender   *Sender
 	messages Messages
 	hurried  func() bool // reports whether a drain is about to run out of time
+	standsIn func() bool // reports whether the host is announced only for the sake of running handlers
 
 	// forwarding is held by the goroutine that sends parcels, and guards number.
 	forwarding sync.Mutex
@@ -61,9 +62,9 @@ type lastParcel struct {
 }
 
 // NewForwarder returns the forwarder of a host.
-func NewForwarder(instance protocol.Instance, s *Sender, m Messages, hurried func() bool) *Forwarder {
+func NewForwarder(instance protocol.Instance, s *Sender, m Messages, hurried, standsIn func() bool) *Forwarder {
 	return &Forwarder{
-		instance: instance, self: s.peers.kernel.ID(), sender: s, messages: m, hurried: hurried,
+		instance: instance, self: s.peers.kernel.ID(), sender: s, messages: m, hurried: hurried, standsIn: standsIn,
 		senders: make(map[string]*lastParcel),
 	}
 }
@@ -184,7 +185,7 @@ func (f *Forwarder) HandleAdopt(_ context.Context, from genserver.From, p protoc
 		last.seen = now
 		return protocol.AdoptReply{Taken: last.taken}, nil
 	}
-	ready := epoch.Ring.Has(f.self) && f.sender.life.Err() == nil
+	ready := epoch.Ring.Has(f.self) && !f.standsIn() && f.sender.life.Err() == nil
 	taken := ready && f.messages.Adopt(p.Messages)
 	f.senders[p.From] = &lastParcel{number: p.Number, taken: taken, seen: now}
 	return protocol.AdoptReply{Taken: taken}, nil

@@ -18,8 +18,27 @@ const (
 	TurnEvent     = "turn"     // TurnRequest; an empty map
 )
 
-// SurveyEvent is an event of [NodeServer], which also handles [StatusEvent].
-const SurveyEvent = "survey" // SurveyRequest; SurveyResult
+// Events of [NodeServer], which also handles [StatusEvent].
+const (
+	DrainsEvent = "drains" // an empty map; Drains
+	SurveyEvent = "survey" // SurveyRequest; SurveyResult
+)
+
+// Drains describes the hosts of a node that are draining or have drained.
+type Drains struct {
+	Kinds []string `cbor:"1,keyasint,omitempty"`
+	Need  Need     `cbor:"2,keyasint,omitempty"` // of their running handlers
+}
+
+// A Need is the calls that running handlers may make to other entities.
+type Need uint8
+
+// Each need includes the previous ones.
+const (
+	NeedNothing Need = iota
+	NeedReads
+	NeedCalls
+)
 
 // A StatusRequest asks a host for its [Status].
 type StatusRequest struct {

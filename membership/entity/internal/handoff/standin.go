@@ -1,0 +1,135 @@
+package handoff
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+)
+
+// This file keeps a kind available to the handlers that drains are waiting for.
+//
+// A drain withdraws its host, and then waits for the running handlers. If one of them reads an entity of
+// a kind that has no host left, each would wait for the other. So a draining host of that kind stands in:
+// it announces itself again until those handlers have ended, serves their calls, and starts no other work.
+//
+// Delaying the withdrawal would not be enough, because hosts that stop together would each rely on the
+// other. It would also keep the host's keys from a successor for as long as its slowest job.
+
+// standInInterval is the time between two decisions of a draining host whose kind has no other host.
+const standInInterval = 250 * time.Millisecond
+
+// StandIn returns the calls for which the draining host is announced again, or protocol.NeedNothing.
+func (d *Drainer) StandIn() protocol.Need { return protocol.Need(d.standIn.Load()) }
+
+// StandsIn reports whether the draining host is announced again.
+func (d *Drainer) StandsIn() bool { return d.StandIn() != protocol.NeedNothing }
+
+// followNeed lets the host stand in whenever handlers need it, until the drain that follows the given number
+// of resumes is undone. It outlasts Drain, because the node's other kinds may drain later.
+func (d *Drainer) followNeed(resumes int64) {
+	for d.resumes.Load() == resumes {
+		p := d.Router.Placement()
+		var tick <-chan time.Time
+		if d.StandsIn() || !hasSuccessor(p, nil) {
+			tick = time.After(standInInterval)
+		}
+		select {
+		case <-tick:
+		case <-p.Outdated:
+		case <-d.Life.Done():
+			return
+		}
+		d.setStandIn(resumes, d.need(d.Life))
+	}
+}
+
+// need returns the calls that the handlers of draining hosts may make, if no other host would serve them.
+func (d *Drainer) need(ctx context.Context) protocol.Need {
+	epoch, _ := d.Table.Current()
+	p := epoch.Placement
+	if p.Out || !d.StandsIn() && hasSuccessor(p, nil) {
+		return protocol.NeedNothing
+	}
+
+	// This node's deadline does not end the handlers of another, so the host must give up on those in time.
+	awaitsPeers := d.waiting.Load() > 0 && !d.Hurried()
+	need := d.Exchange.drains().Need
+	if !awaitsPeers && need == protocol.NeedNothing {
+		return need
+	}
+
+	draining := make(map[string]bool)
+	for id, drains := range d.Exchange.peerDrains(ctx, p) {
+		draining[id] = slices.Contains(drains.Kinds, d.kind)
+		if awaitsPeers {
+			need = max(need, min(drains.Need, protocol.NeedCalls))
+		}
+	}
+	if hasSuccessor(p, draining) {
+		return protocol.NeedNothing
+	}
+	return need
+}
+
+// hasSuccessor reports whether the local node can reach another host, apart from the draining ones.
+func hasSuccessor(p *route.Placement, draining map[string]bool) bool {
+	for id, host := range p.Hosts {
+		if !host.Local() && !draining[id] && !p.OutOfReach(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// setStandIn announces or withdraws the host to meet a need. After a failure, the next decision tries again.
+func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
+	d.announcing.Lock()
+	defer d.announcing.Unlock()
+	if d.Life.Err() != nil || d.resumes.Load() != resumes {
+		return
+	}
+
+	// The table must apply each withdrawal, which starts the time limits of the running handlers.
+	epoch, _ := d.Table.Current()
+
+	// After its drain the host may close at any time, so it must not attract the states of another.
+	hasPeers := len(epoch.Peers)+len(epoch.Down) > 0
+	if d.drained && !d.Instance.Stored() && hasPeers {
+		need = protocol.NeedNothing
+	}
+
+	switch {
+	case need == d.StandIn():
+	case need == protocol.NeedNothing:
+		if d.Announcer.Withdraw(d.Life, d.kind, d.Instance) == nil {
+			d.Table.Current() // until the entities are stopping, they must turn other work back
+			d.standIn.Store(uint32(need))
+		}
+	case d.StandsIn():
+		d.standIn.Store(uint32(need))
+	case !epoch.Ring.Has(d.cluster.ID()):
+		d.standIn.Store(uint32(need))
+		d.returns.Add(1)
+		if d.announceLocked(d.Life) != nil {
+			d.standIn.Store(uint32(protocol.NeedNothing))
+		}
+	}
+}
+
+// complete ends a drain whose handoff has finished after the given number of returns. It reports false if
+// a parcel has arrived since, if handlers need the host, or if it has been announced again.
+func (d *Drainer) complete(ctx context.Context, returns int64) bool {
+	if d.Forwarder.Undelivered() > 0 || d.need(ctx) != protocol.NeedNothing {
+		return false
+	}
+	d.announcing.Lock()
+	defer d.announcing.Unlock()
+	if d.StandsIn() || d.returns.Load() != returns {
+		return false
+	}
+	d.drained = true
+	return true
+}
