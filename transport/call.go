@@ -167,8 +167,9 @@ func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 // arrived: later losses are reported as [Dropped] and [Unconfirmed] events.
 //
 // Cast applies backpressure: while the connection's flow-control window or write
-// buffer is full, it blocks until there is space or ctx is done. Every error is a
-// [*RequestError].
+// buffer is full, it blocks until there is space or ctx is done. It also blocks
+// while the queue is full and the node is being dialed; see Config.QueueLen. Every
+// error is a [*RequestError].
 func (k *Kernel) Cast(ctx context.Context, node, name string, m Message) error {
 	p, err := k.target(node, name, &m)
 	if err == nil {
@@ -238,6 +239,9 @@ func frameDsts(names []string) int {
 // cast holds the node's peer and calls [peer.cast].
 func (k *Kernel) cast(ctx context.Context, node string, names []string, m *Message) error {
 	p := k.holdKnown(node)
+	if p == nil && !m.NoQueue && k.find(node) { // it was released while the cast waited for its link
+		p = k.holdKnown(node)
+	}
 	if p == nil {
 		return ErrUnknownNode
 	}

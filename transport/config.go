@@ -93,8 +93,9 @@ type Config struct {
 	// The default is 5 s.
 	CallTimeout time.Duration
 
-	// QueueLen limits the number of casts queued for each disconnected node. When
-	// the queue is full, the oldest casts are dropped, normal ones before urgent
+	// QueueLen limits the number of casts queued for each disconnected node. A full
+	// queue blocks its senders until a dial succeeds or fails, for at most 5 s. If the
+	// node is unreachable, the oldest casts are dropped, normal ones before urgent
 	// ones. The default is 1,024.
 	QueueLen int
 
@@ -109,8 +110,9 @@ type Config struct {
 
 	// Window is the initial flow-control window of each connection: the number of
 	// request bytes a peer may send that no service on this node has accepted yet.
-	// When it is used up, the peer's senders block; the last eighth is reserved for
-	// urgent requests. One large body, up to BodyMax, may be buffered in addition.
+	// When it is used up, the peer's senders block. Normal casts leave the last quarter to
+	// other requests, and the last eighth is reserved for urgent ones. One large body, up to
+	// BodyMax, may be buffered in addition.
 	// Window must be at least twice [wire.FrameMax]. The default is 4 MiB.
 	Window int
 
@@ -195,7 +197,9 @@ type Config struct {
 
 	// BestEffort names the services, on any node, whose protocol recovers from lost
 	// casts by itself. [Stats] does not count those losses, so that its counters can
-	// drive alerts. OnEvent still receives them. The default is none.
+	// drive alerts. They are logged only at level Debug, but OnEvent still receives them.
+	// Casts to these services may use as much of the Window as calls, so a backlog of other
+	// casts does not delay them. The default is none.
 	BestEffort []string
 
 	// Interceptors run around the calls, casts and handlers of package genserver on
@@ -221,7 +225,8 @@ type Config struct {
 	// memory with the sender. By default local messages are not encoded.
 	EncodeLocal bool
 
-	// Logger receives the kernel's log records. By default they are discarded.
+	// Logger receives the kernel's log records. By default they are discarded, except
+	// for recovered panics, which go to [slog.Default]; see [Kernel.FailureLogger].
 	Logger *slog.Logger
 }
 

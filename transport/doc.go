@@ -26,7 +26,10 @@
 //     order among themselves.
 //   - No silent loss. Casts to a disconnected node wait in a bounded queue. Casts
 //     that are dropped, or that may have been lost with a connection, are counted
-//     in [Stats] and reported per server to Config.OnEvent.
+//     in [Stats], logged, and reported per server to Config.OnEvent. A burst does
+//     not overflow the queue of a reachable node, and [Kernel.Close] sends it.
+//   - Isolation. Casts that wait for a full service delay other casts to its node,
+//     but not the calls to other services.
 //   - Backpressure. Queues, flow-control windows, streams, bodies and names all
 //     have limits. At a limit the sender blocks, or gets an error or an event.
 //

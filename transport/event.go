@@ -2,10 +2,8 @@ package transport
 
 import (
 	"container/list"
-	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -159,54 +157,6 @@ type Event struct {
 	Err error
 }
 
-// logEvent logs an event. Drops are logged at debug level, because they can be frequent
-// and Stats counts them. The gate logs unauthenticated clients.
-func (k *Kernel) logEvent(e *Event) {
-	level := slog.LevelDebug
-	message := e.Kind.String()
-	switch e.Kind {
-	case LinkUp, LinkDown:
-		if e.Peer.Role == RoleNode { // clients connect and disconnect routinely
-			level = slog.LevelInfo
-		}
-	case GaveUp:
-		level = slog.LevelWarn
-		message = "stopped redialing after too many failed attempts"
-	case Unconfirmed:
-		level = slog.LevelWarn
-		message = "casts may be lost: the connection broke before they were acknowledged"
-	case Refused:
-		if e.Reason != reasonStatus {
-			return
-		}
-	}
-	if !k.log.Enabled(context.Background(), level) {
-		return
-	}
-	args := []any{"node", e.Node}
-	add := func(name, value string) {
-		if value != "" {
-			args = append(args, name, value)
-		}
-	}
-	if message != e.Kind.String() {
-		add("event", e.Kind.String()) // so that a search for the kind finds the line
-	}
-	add("server", e.Server)
-	add("addr", e.Addr)
-	add("via", e.Peer.Via)
-	add("reason", e.Reason)
-	if e.Count > 0 {
-		args = append(args, "count", e.Count)
-	}
-	if e.Err != nil {
-		args = append(args, "err", e.Err)
-	}
-	r := slog.NewRecord(e.Time, level, message, 0)
-	r.Add(args...)
-	_ = k.log.Handler().Handle(context.Background(), r) // a logging error cannot be reported
-}
-
 // reasonDown returns the Reason of a LinkDown event.
 func reasonDown(err error) string {
 	switch {
@@ -224,9 +174,10 @@ func reasonDown(err error) string {
 
 // Further values of Event.Reason.
 const (
-	reasonAuth   = "auth"   // the handshake failed before authentication
-	reasonStatus = "status" // authentication succeeded, but one side rejected the other
-	reasonRelay  = "relay"  // replaces ReasonEOF and ReasonReset, which the relay may have caused
+	reasonAuth         = "auth"          // the handshake failed before authentication
+	reasonStatus       = "status"        // authentication succeeded, but one side rejected the other
+	reasonNotConnected = "not-connected" // a cast with NoQueue found no link, and returned an error
+	reasonRelay        = "relay"         // replaces ReasonEOF and ReasonReset, which the relay may have caused
 )
 
 // reasonDial returns the Reason of a DialFailed or Refused event.
@@ -296,12 +247,17 @@ func (k *Kernel) reportOf(l *link, e Event) {
 	if e.Peer.Via != "" && (e.Reason == ReasonEOF || e.Reason == ReasonReset) {
 		e.Reason = reasonRelay
 	}
-	if routine := e.Server != "" && slices.Contains(k.config.BestEffort, e.Server); !routine {
+	if !k.isBestEffort(e.Server) {
 		k.counters.note(&e)
 	}
 	k.events.report(l, e)
 	k.tap.report(l, e)
 	k.logs.report(l, e)
+}
+
+// isBestEffort reports whether Config.BestEffort names the server.
+func (k *Kernel) isBestEffort(server string) bool {
+	return server != "" && slices.Contains(k.config.BestEffort, server)
 }
 
 func (q *events) report(l *link, e Event) {

@@ -12,7 +12,7 @@ func TestWarningsStateWhatHappened(t *testing.T) {
 		GaveUp:      `level=WARN msg="stopped redialing after too many failed attempts" node=b event=gave-up`,
 	} {
 		var log strings.Builder
-		k := &Kernel{log: slog.New(slog.NewTextHandler(&log, nil))}
+		k := &Kernel{failures: slog.New(slog.NewTextHandler(&log, nil))}
 		k.logEvent(&Event{Kind: kind, Node: "b"})
 		if got := strings.TrimSpace(log.String()); got != want {
 			t.Errorf("logged %s, want %s", got, want)

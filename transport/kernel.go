@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/clusterluck/clusterluck/transport/internal/failurelog"
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -42,6 +43,11 @@ type Kernel struct {
 	cancel context.CancelFunc
 	tasks  tasks
 
+	// serving ends when the kernel begins to close. Close ends ctx only after it has sent the queued
+	// casts, which may need dials and relays.
+	serving     context.Context
+	stopServing context.CancelFunc
+
 	listener net.Listener
 	gate     *session.Gate
 	registry *registry
@@ -50,7 +56,8 @@ type Kernel struct {
 	tap      events // for EventTap
 	logs     events // for the logger
 
-	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
+	failures  *slog.Logger // see FailureLogger
+	omissions sync.Map     // set of the reflect.Types that WarnOmitted has logged
 	counters  counters
 	growth    growthBudget
 	ticking   sync.Once // starts tick with the first link, so a node without peers runs no timer
@@ -79,12 +86,13 @@ type tasks struct {
 // The context governs the node's whole lifetime: when ctx is done, the kernel
 // closes as if by [Kernel.Close].
 func Start(ctx context.Context, c Config) (*Kernel, error) {
+	failures := failurelog.New(c.Logger)
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
 	k := &Kernel{
-		config: c.public(), log: c.Logger, started: time.Now(), registry: newRegistry(),
+		config: c.public(), log: c.Logger, failures: failures, started: time.Now(), registry: newRegistry(),
 		unnamedMax: 1024, peers: make(map[string]*peer), clients: make(map[client]*peer), closed: make(chan struct{}),
 	}
 	k.useTLS(c.TLS)
@@ -111,6 +119,7 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 		return nil, fmt.Errorf("transport: %w: %w", ErrConfig, err)
 	}
 	k.ctx, k.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	k.serving, k.stopServing = context.WithCancel(k.ctx)
 	k.startRelay()
 	if c.OnEvent != nil {
 		k.events.begin(func(e *Event) { c.OnEvent(*e) })
@@ -240,11 +249,20 @@ func (k *Kernel) WarnOmitted(o *wire.Omission) {
 	}
 }
 
+// FailureLogger returns the logger for failures that no caller receives, such as a server's
+// crash. It writes to Config.Logger. If that is nil, it writes only recovered panics, which are
+// the errors with a "stack" attribute, to [slog.Default].
+//
+// It limits repeats. Of the records that have the same message, and the same "node", "server",
+// "kind", "event" and "reason", it writes one per minute, with the number that it has
+// omitted as "repeats". It writes at most 64 records with the same message per minute.
+func (k *Kernel) FailureLogger() *slog.Logger { return k.failures }
+
 // CallTimeout returns the timeout of calls whose context has no deadline.
 func (k *Kernel) CallTimeout() time.Duration { return k.config.CallTimeout }
 
 // Done returns a channel that is closed when the kernel begins to close.
-func (k *Kernel) Done() <-chan struct{} { return k.ctx.Done() }
+func (k *Kernel) Done() <-chan struct{} { return k.serving.Done() }
 
 // links returns the open links.
 func (k *Kernel) links() []*link {
@@ -255,10 +273,13 @@ func (k *Kernel) links() []*link {
 	return links
 }
 
-// Close shuts the node down gracefully. It stops accepting connections and
-// sending new requests, flushes the messages already buffered for connected
-// nodes, and notifies each of those nodes. Casts queued for disconnected nodes
-// are reported as [Dropped]. Close takes at most twice Config.DrainTimeout, plus one
+// Close shuts the node down gracefully. It first sends the queued casts, for at most
+// Config.DrainTimeout. It does not wait for a node whose dial has failed, and reports
+// the casts that remain as [Dropped].
+//
+// Close then stops accepting connections and sending new requests, flushes the messages
+// already buffered for connected nodes, and notifies each of those nodes. That
+// takes at most twice Config.DrainTimeout, plus one
 // more DrainTimeout if OnEvent or the Logger still has events to process, and
 // another if a relayed connection is slow to close. Connections that this node
 // relays first finish their calls and streams, which adds up to Relay.DrainTimeout.
@@ -270,8 +291,21 @@ func (k *Kernel) links() []*link {
 // Close does not stop services. Stop them first if their pending calls should get
 // replies. The error is always nil.
 func (k *Kernel) Close() error {
+	k.stopServing()
+	k.flushQueues()
 	k.close(func(l *link) { l.leave(codeClosing, "node is shutting down") })
 	return nil
+}
+
+// flushQueues sends the queued casts to all reachable nodes, for at most Config.DrainTimeout.
+func (k *Kernel) flushQueues() {
+	ctx, cancel := context.WithTimeout(k.ctx, k.config.DrainTimeout)
+	defer cancel()
+	var wait sync.WaitGroup
+	for _, p := range k.peerList() {
+		wait.Go(func() { p.flushQueue(ctx) })
+	}
+	wait.Wait()
 }
 
 // Abort shuts the node down immediately, even if [Kernel.Close] is in progress.

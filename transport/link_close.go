@@ -149,6 +149,13 @@ func (l *link) finishWriting() {
 	<-f.finished
 }
 
+// hasFinishedWriting reports whether the sending side is being closed, so that a new frame may
+// never be written.
+func (l *link) hasFinishedWriting() bool {
+	f := l.ending.Load()
+	return f != nil && f.finishing.Load()
+}
+
 // handleGoAway handles the peer's GOAWAY. It stops new requests, and then flushes and
 // closes the sending side in the background.
 func (l *link) handleGoAway(m *wire.Msg) {

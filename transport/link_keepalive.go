@@ -36,6 +36,7 @@ func (k *Kernel) tick() {
 		links = links[:0]
 		for _, p := range peers {
 			links = p.appendLinks(links)
+			p.backlog.logFull(now)
 		}
 		for _, l := range links {
 			l.check(now)
@@ -67,7 +68,8 @@ func (l *link) check(now int64) {
 	if !l.checkSilence(now, time.Duration(now-read), watched) {
 		return
 	}
-	if l.used.Swap(false) || closes && busy {
+	// Another link would give a blocked sender another window, until the peer rejects the backlog.
+	if l.used.Swap(false) || closes && (busy || l.out.awaitsCredit()) {
 		l.usedAt = now
 	}
 	idle := time.Duration(now - l.usedAt)

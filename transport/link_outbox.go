@@ -87,7 +87,7 @@ func (o *outbox) init(l *link, c net.Conn) {
 // sendCall sends a call whose body fits in one frame. It blocks until there is capacity.
 func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pendingCall, limit *timeLimit) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, limit, at); err != nil {
+	if err := o.lockForRequest(ctx, limit, at, castCharge{}); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
@@ -101,7 +101,7 @@ func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pe
 // sendCast sends a cast whose body fits in one frame. It blocks until there is capacity.
 func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, nil, at); err != nil {
+	if err := o.lockForRequest(ctx, nil, at, castCharge{name, len(m.Hdr) + len(m.Body)}); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
@@ -120,7 +120,7 @@ func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 // sendMulti is like sendCast, but addresses one frame to several servers.
 func (o *outbox) sendMulti(ctx context.Context, names []string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, nil, at); err != nil {
+	if err := o.lockForRequest(ctx, nil, at, castCharge{names[0], len(m.Hdr) + len(m.Body)}); err != nil {
 		return err
 	}
 	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
@@ -153,7 +153,7 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 		class = streamUrgent
 	}
 	for woken := false; ; woken = true {
-		if err := o.lockForRequest(ctx, nil, at); err != nil {
+		if err := o.lockForRequest(ctx, nil, at, castCharge{castTo, len(m.Hdr) + ahead(m)}); err != nil {
 			if woken {
 				o.link.outs.passTurn(class)
 			}
@@ -325,6 +325,13 @@ func (o *outbox) awaitsAck() bool {
 	return o.owed
 }
 
+// awaitsCredit reports whether a sender has found the window full since the last credit.
+func (o *outbox) awaitsCredit() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.window.reported
+}
+
 // trim frees the memory of acknowledged requests and finished streams, and lets the next
 // sender write from its own goroutine.
 func (o *outbox) trim() {
@@ -397,19 +404,31 @@ func (o *outbox) lock() error {
 	return nil
 }
 
+// A castCharge describes a cast to the flow-control window. It is zero for a call.
+type castCharge struct {
+	server string
+	size   int
+}
+
 // lockForRequest is like lock, but first waits until the lane has capacity for a
 // request. It fails when ctx is done, or at the time limit unless that is nil.
-func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int) error {
+func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int, cast castCharge) error {
 	for {
-		switch err := o.lock(); {
-		case err != nil:
+		if err := o.lock(); err != nil {
 			return err
+		}
+		beyondShare := cast.server != "" && !o.window.sharesWithCast(lane, cast.size) && !o.link.k.isBestEffort(cast.server)
+		admitted := o.window.admits(lane) && (!beyondShare || o.window.mayBorrow(lane, cast.size))
+		switch {
 		case o.closing:
 			o.mu.Unlock()
 			return errClosing
-		case o.window.admits(lane) && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+		case admitted && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+			if beyondShare {
+				o.window.borrow(cast.size)
+			}
 			return nil
-		case !o.window.admits(lane) && !o.window.reported:
+		case !admitted && !o.window.reported:
 			b := &o.fill.lanes[laneControl]
 			*b = o.window.appendBlocked(*b, o.link.k.now())
 			o.flushSoon()

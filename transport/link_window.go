@@ -177,6 +177,7 @@ func (w *receiveWindow) close(l *link) {
 type sendWindow struct {
 	left      int64 // bytes that may still be sent
 	reserve   int64 // the last bytes of left, which only urgent requests may use
+	borrowed  int64 // bytes of the urgent casts that were sent beyond the share of casts
 	blockedAt int64 // when BLOCKED was last sent, as a value of Kernel.now; 0 if never
 	reported  bool  // BLOCKED was sent since the last credit
 }
@@ -199,6 +200,30 @@ func (w *sendWindow) admits(lane int) bool {
 	return w.left > w.reserve
 }
 
+// sharesWithCast reports whether a cast fits in the share of the window that casts may fill. A call
+// frees its bytes when it times out, but a cast holds them until its server accepts it. Casts
+// therefore stop one reserve earlier than calls, and urgent casts a quarter of a reserve earlier.
+func (w *sendWindow) sharesWithCast(lane, size int) bool {
+	// An idle peer may withhold a quarter of the window, and any cast must fit in the rest.
+	after := w.left - min(int64(size), w.reserve*reserveShare/2)
+	if lane == laneUrgent {
+		return after > w.reserve+w.reserve/4
+	}
+	return w.left > 2*w.reserve && after > w.reserve+w.reserve/2
+}
+
+// mayBorrow reports whether a cast may exceed that share. A few urgent ones may, so that they can
+// overtake a backlog of calls too.
+func (w *sendWindow) mayBorrow(lane, size int) bool {
+	return lane == laneUrgent && w.borrowed+int64(size) < w.reserve/16
+}
+
+// borrow counts a cast that mayBorrow has allowed.
+func (w *sendWindow) borrow(size int) {
+	const framing = 16 // so that empty casts count too
+	w.borrowed += int64(size) + framing
+}
+
 // add adds the bytes of a CREDIT. The window may exceed its initial size only after BLOCKED.
 func (w *sendWindow) add(n uint64, initial uint32) error {
 	limit := int64(initial)
@@ -210,6 +235,9 @@ func (w *sendWindow) add(n uint64, initial uint32) error {
 	}
 	w.left += int64(n)
 	w.reported = false
+	if w.left > 2*w.reserve {
+		w.borrowed = 0
+	}
 	return nil
 }
 

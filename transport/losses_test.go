@@ -208,7 +208,7 @@ func TestCallTimeoutCoversTheSending(t *testing.T) {
 // A cast has been taken from the queue when its link breaks, and the peer restarts at the same instant. The cast must still
 // arrive before the other queued casts and before later ones.
 func TestQueueKeepsItsOrderAcrossARestart(t *testing.T) {
-	const sent = 10 // casts that fit in the first process's window, without its reserve
+	const sent = 8 // casts that fit in the first process's window, without its reserves
 	for i := range 20 {
 		for _, queued := range []int{sent + 1, sent + 4} { // one is about to be sent, with or without more behind it
 			bubble(t, func(w *world) {

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +52,7 @@ type peer struct {
 	tried    time.Time               // when the last attempt began
 	failed   error                   // error of the last attempt; reset by a new link
 	failedAt time.Time
+	grace    *time.Timer // non-nil while the node is presumed healthy; see peer_queue.go
 
 	// replacing reports that this node ended the last link because it was silent. The next
 	// attempt tells the peer so, and tries the relay detour first, unless that is empty.
@@ -121,13 +121,24 @@ func (p *peer) drain() {
 			return
 		}
 		p.mu.Unlock()
-		if err := l.cast(context.Background(), e.names, &e.m); err != nil {
-			p.detach(l)
-			p.mu.Lock()
-			p.queue.unpop(e)
-			p.tend()
-			p.mu.Unlock()
-		}
+		p.sendQueued(l, e)
+	}
+}
+
+// sendQueued sends a cast that drain has popped, or returns it to the queue.
+func (p *peer) sendQueued(l *link, e queued) {
+	err := l.cast(context.Background(), e.names, &e.m)
+	if err != nil {
+		p.detach(l)
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil {
+		p.queue.unpop(e)
+		p.tend()
+	} else if p.queue.settle(e) {
+		p.changed.broadcast()
 	}
 }
 
@@ -142,6 +153,7 @@ func (p *peer) detach(l *link) {
 	p.direct.Store(nil)
 	p.changed.broadcast()
 	p.detached.broadcast()
+	p.beginGraceLocked() // dialLoop may have been running since before l
 	p.tend()
 }
 
@@ -196,7 +208,7 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.k.ctx.Err() != nil:
+	case p.k.serving.Err() != nil:
 		return nil, nil, ErrClosed
 	case p.link != nil:
 		if l, err = p.usable(names, true); l != nil || err != nil {
@@ -204,7 +216,7 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 		}
 		return nil, p.changed.wait(), nil
 	case m.NoQueue:
-		p.dropped([]queued{{names: names, m: *m}}, "not-connected")
+		p.dropped([]queued{{names: names, m: *m}}, reasonNotConnected)
 		return nil, nil, fmt.Errorf("%w%s", ErrNotConnected, p.because())
 	case !p.locate():
 		return nil, nil, ErrUnknownNode
@@ -214,9 +226,13 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 	case (&queued{names: names, m: *m}).bytes() > p.k.config.QueueBytes:
 		return nil, nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
 	}
+
+	p.connect()
+	if p.grace != nil && !p.queue.fits(names, m, &p.k.config) {
+		return nil, p.changed.wait(), nil
+	}
 	dropped := p.queue.push(names, m, p.k.config.QueueLen, p.k.config.QueueBytes)
 	p.dropped(dropped, "queue")
-	p.connect()
 	return nil, nil, nil
 }
 
@@ -232,6 +248,7 @@ func (p *peer) dropped(list []queued, reason string) {
 // dropQueue discards and reports all queued casts. p is locked.
 func (p *peer) dropQueue(reason string) {
 	for e, ok := p.queue.pop(); ok; e, ok = p.queue.pop() {
+		p.queue.settle(e)
 		p.dropped([]queued{e}, reason)
 	}
 }
@@ -326,88 +343,6 @@ var closedChan = func() chan struct{} {
 	close(c)
 	return c
 }()
-
-// A queued is a cast that waits for a connection.
-type queued struct {
-	names []string
-	m     Message
-}
-
-func (q *queued) bytes() int {
-	n := len(q.m.Hdr) + len(q.m.Body)
-	for _, name := range q.names {
-		n += len(name)
-	}
-	return n
-}
-
-// A queue holds casts in FIFO order, urgent ones separately. When it is full, it drops
-// the oldest casts, non-urgent ones first.
-type queue struct {
-	lanes [2][]queued // urgent, normal
-	len   int
-	bytes int
-}
-
-// fits reports whether push would drop no cast.
-func (q *queue) fits(names []string, m *Message, c *Config) bool {
-	return q.len < c.QueueLen && q.bytes+(&queued{names: names, m: *m}).bytes() <= c.QueueBytes
-}
-
-// push adds a cast and returns the casts that were dropped as a result.
-func (q *queue) push(names []string, m *Message, lenMax, bytesMax int) []queued {
-	lane := 1
-	if m.Urgent {
-		lane = 0
-	}
-	e := queued{names: names, m: *m}
-	e.m.Hdr, e.m.Body = bytes.Clone(m.Hdr), bytes.Clone(m.Body)
-	q.lanes[lane] = append(q.lanes[lane], e)
-	q.len++
-	q.bytes += e.bytes()
-	var dropped []queued
-	for q.len > lenMax || q.bytes > bytesMax {
-		if len(q.lanes[1]) > 0 {
-			dropped = append(dropped, q.take(1))
-			continue
-		}
-		dropped = append(dropped, q.take(0))
-	}
-	return dropped
-}
-
-// take removes and returns the oldest cast of a lane, which must not be empty.
-func (q *queue) take(lane int) queued {
-	e := q.lanes[lane][0]
-	q.lanes[lane][0] = queued{}
-	if q.lanes[lane] = q.lanes[lane][1:]; len(q.lanes[lane]) == 0 {
-		q.lanes[lane] = nil
-	}
-	q.len--
-	q.bytes -= e.bytes()
-	return e
-}
-
-// pop removes and returns the next cast to send.
-func (q *queue) pop() (queued, bool) {
-	for lane := range q.lanes {
-		if len(q.lanes[lane]) > 0 {
-			return q.take(lane), true
-		}
-	}
-	return queued{}, false
-}
-
-// unpop undoes pop.
-func (q *queue) unpop(e queued) {
-	lane := 1
-	if e.m.Urgent {
-		lane = 0
-	}
-	q.lanes[lane] = append([]queued{e}, q.lanes[lane]...)
-	q.len++
-	q.bytes += e.bytes()
-}
 
 // close ends the links that were added while the kernel was closing, reports the queued
 // casts as dropped, and wakes all waiters.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // A backlog is the receive backlog of a peer: the requests whose service is full or
@@ -43,6 +44,8 @@ type backlogQueue struct {
 	full    bool // the service is full, and will call Resume
 
 	starting bool // nothing is delivered until a StartFunc is done
+
+	fullSince int64 // when logFull first found the service full, or last logged it; 0 if never
 }
 
 // A backlogEntry is a request in the backlog.
@@ -116,6 +119,29 @@ func (p *backlog) isFull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.closed || p.held >= backlogMax*p.k.config.Window+int(p.extra.Load())
+}
+
+// fullAfter is how long a full service must keep a queue from emptying before that is logged.
+// Backpressure during a shorter burst is routine.
+const fullAfter = 5 * time.Second
+
+// logFull logs the services that have been full for fullAfter. The ticker calls it.
+func (p *backlog) logFull(now int64) {
+	if !p.some.Load() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, q := range p.queues {
+		switch {
+		case !q.full:
+		case q.fullSince == 0:
+			q.fullSince = now
+		case time.Duration(now-q.fullSince) >= fullAfter:
+			q.fullSince = now
+			p.k.logs.report(nil, Event{Kind: serverFull, Time: time.Now(), Node: p.peer.id, Server: key.name, Count: uint64(len(q.entries))})
+		}
+	}
 }
 
 // mayStart reports whether another request may wait for a [StartFunc]. Slow starts must leave most

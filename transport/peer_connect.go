@@ -29,12 +29,16 @@ func (p *peer) connect() {
 		p.redial = make(chan struct{}, 1)
 	}
 	p.dialing = p.k.spawn(p.dialLoop)
+	p.beginGraceLocked()
 }
 
 // connectNow is like connect, but also interrupts the backoff if cut is set. p is
 // locked.
 func (p *peer) connectNow(cut bool) {
 	p.connect()
+	if cut && isRefused(p.failed) {
+		p.beginGraceLocked() // the node may have restarted, and another refusal costs only a round trip
+	}
 	if cut {
 		select {
 		case p.redial <- struct{}{}:
@@ -54,6 +58,9 @@ func (p *peer) dialLoop() {
 			p.endDialing()
 			p.mu.Unlock()
 			return
+		}
+		if p.failed != nil && !p.named {
+			p.findLocked() // queued casts would otherwise keep an old address dialed
 		}
 		addr := p.addr
 		now := time.Now()
@@ -93,6 +100,7 @@ func (p *peer) dialLoop() {
 // it. p is locked.
 func (p *peer) endDialing() {
 	p.dialing = false
+	p.endGraceLocked()
 	p.changed.broadcast()
 }
 
@@ -121,6 +129,7 @@ func (p *peer) afterDial(addr string, err error) time.Duration {
 	}
 	p.attempts++
 	p.failed, p.failedAt = err, time.Now()
+	p.endGraceLocked()
 	p.changed.broadcast()
 	p.k.report(Event{Kind: DialFailed, Node: p.id, Addr: addr, Reason: reasonDial(err), Err: err})
 	if kept && p.giveUp(addr, err) {
@@ -296,6 +305,9 @@ func (k *Kernel) meet(ctx context.Context, id, addr string) error {
 			p.addr = cmp.Or(p.addr, addr)
 		}
 		p.mu.Unlock()
+		if err := p.awaitDrained(ctx); err != nil {
+			return err
+		}
 	}
 	_, err := k.linkTo(ctx, id, nil, false)
 	return err

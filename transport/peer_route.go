@@ -246,5 +246,6 @@ func (p *peer) shunnedFor() time.Duration {
 func (p *peer) address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.locate() // the node may have moved while a relay kept it connected
 	return p.addr
 }

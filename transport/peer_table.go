@@ -136,6 +136,7 @@ func (k *Kernel) know(op, id, addr string, then func(*peer)) error {
 	p.named = true
 	if addr != "" && p.addr != addr {
 		p.addr, p.failed, p.attempts, p.tries = addr, nil, 0, 0
+		p.beginGraceLocked()
 		p.vacate()
 	}
 	if isWildcard(addr) {
@@ -169,6 +170,7 @@ func (k *Kernel) DialNow(id string) {
 // closes once the calls, streams and monitors of both nodes on it have ended, however long that
 // takes. New requests of either node open another connection, if the address is known again or
 // Config.Find has it. Requests that are waiting for a connection keep waiting in that case too.
+// Otherwise they fail, and queued casts are reported as [Dropped].
 // Monitors move to the next connection once there is one.
 //
 // Release does not block. If the other node runs an earlier release, the connection closes as by Drop.
@@ -180,7 +182,7 @@ func (k *Kernel) Release(id string) {
 	defer p.release()
 	p.mu.Lock()
 	p.named, p.kept, p.addr, p.tries = false, false, "", 0
-	if wanted := p.waiting > 0 || p.queue.len > 0; wanted && k.config.Find != nil {
+	if wanted := p.waiting > 0 || p.queue.len > 0 || p.draining; wanted && k.config.Find != nil {
 		p.addr = k.config.Find(id)
 	}
 	// The peer may be using a connection whose handshake is about to finish.
@@ -424,8 +426,15 @@ func (k *Kernel) find(id string) bool {
 // because nodes move, except while the node is kept, or is being dialed at a known address.
 // p is locked.
 func (p *peer) locate() bool {
-	if find := p.k.config.Find; find != nil && !p.kept && (!p.dialing || p.addr == "") {
-		p.addr = cmp.Or(find(p.id), p.addr)
+	if !p.dialing || p.addr == "" {
+		p.findLocked()
 	}
 	return p.addr != ""
+}
+
+// findLocked takes the address from Config.Find, if that has one and the node is not kept.
+func (p *peer) findLocked() {
+	if find := p.k.config.Find; find != nil && !p.kept {
+		p.addr = cmp.Or(find(p.id), p.addr)
+	}
 }

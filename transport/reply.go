@@ -116,7 +116,7 @@ func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 // reports a Lost event on this node instead.
 func (l *link) dropped(name string, n uint64, code string) {
 	frame := func(b []byte, to wire.Name) []byte { return wire.AppendDropped(b, to, n, code, "") }
-	if !l.out.controlNamed(name, frame) {
+	if l.hasFinishedWriting() || !l.out.controlNamed(name, frame) {
 		l.k.lost(l.about.ID, name, n, code)
 	}
 }

@@ -101,6 +101,8 @@ func (p *peer) usable(servers []string, cast bool) (*link, error) {
 	l := p.link
 	r, age := l.restriction.Load(), time.Since(l.since)
 	switch {
+	case r == nil && p.draining && p.paused != l && !p.queue.holds(servers):
+		return l, nil // the queue may be waiting for a full server, which must not delay the others
 	case r == nil:
 		return p.direct.Load(), nil // nil while queued casts go first
 	case r.allows(servers, cast):

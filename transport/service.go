@@ -26,7 +26,8 @@ type Message struct {
 
 	// Urgent lets the request overtake normal requests, both on the connection and
 	// in the server's mailbox. It may also use the part of [Config.Window] that is
-	// reserved for urgent requests.
+	// reserved for urgent requests. Casts get only a little of that part, so that a
+	// flood of them cannot delay calls.
 	Urgent bool
 
 	// NoQueue applies to casts. If the node is not connected, the cast is not

@@ -21,6 +21,9 @@ import (
 // call overruns its deadline, completes twice or is handled twice; if a cast arrives
 // altered, twice or out of order; or if a cast is lost and its sender is not notified.
 //
+// A second part has no faults. A short-lived node sends a burst of casts, perhaps to a
+// service that hangs for a while, and closes. No cast may be lost, and no call delayed.
+//
 // Each seed is a subtest with a name such as "seed=17". Running it again gives
 // the same faults and workload, but goroutine scheduling may differ.
 func Seeds(t *testing.T, first uint64, n int) {
@@ -36,6 +39,7 @@ func Seeds(t *testing.T, first uint64, n int) {
 				sum.add(st)
 				relayed += links
 			})
+			synctest.Test(t, func(t *testing.T) { runBurst(t, seed) })
 		})
 	}
 	if ran >= 20 && (sum.Lost == 0 || sum.Reordered == 0 || sum.Duplicated == 0 || sum.Corrupted == 0 || sum.Vanished == 0 || sum.Resets == 0) {

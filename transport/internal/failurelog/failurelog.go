@@ -1,0 +1,154 @@
+// Package failurelog logs the failures that no caller receives. Such a failure tends to recur with
+// every message, so the log limits repeats. Its loggers are safe for concurrent use.
+package failurelog
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// interval is the least time between two records with the same message and subject.
+	interval = time.Minute
+
+	// maxSubjects limits the subjects of one message within an interval. Peers choose the names of
+	// servers and events, so it also bounds the memory.
+	maxSubjects = 64
+)
+
+// New returns a logger that writes to log, and limits repeats. If log is nil, it writes only the
+// records that have a "stack" attribute, to the logger that is [slog.Default] at the time.
+func New(log *slog.Logger) *slog.Logger {
+	var next slog.Handler = panicsOnly{func() slog.Handler { return slog.Default().Handler() }}
+	if log != nil {
+		next = log.Handler()
+	}
+	return slog.New(limited{Handler: next, history: new(history)})
+}
+
+// limited is a handler that omits repeats.
+type limited struct {
+	slog.Handler
+	history *history
+	subject string // from the attributes of WithAttrs
+}
+
+// Handle implements [slog.Handler].
+func (h limited) Handle(ctx context.Context, r slog.Record) error {
+	subject := h.subject
+	for a := range r.Attrs {
+		subject += subjectOf(a)
+	}
+	omitted, ok := h.history.admit(time.Now(), r.Message, subject)
+	if !ok {
+		return nil
+	}
+	if omitted > 0 {
+		r = r.Clone()
+		r.AddAttrs(slog.Int("repeats", omitted))
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements [slog.Handler].
+func (h limited) WithAttrs(attrs []slog.Attr) slog.Handler {
+	for _, a := range attrs {
+		h.subject += subjectOf(a)
+	}
+	h.Handler = h.Handler.WithAttrs(attrs)
+	return h
+}
+
+// WithGroup implements [slog.Handler].
+func (h limited) WithGroup(name string) slog.Handler {
+	h.Handler = h.Handler.WithGroup(name)
+	return h
+}
+
+// subjectOf returns the part of a record's subject that a contributes.
+func subjectOf(a slog.Attr) string {
+	switch a.Key {
+	case "node", "server", "kind", "event", "reason":
+		return a.String() + "\x00"
+	}
+	return ""
+}
+
+// A history holds the records that were written recently.
+type history struct {
+	mu      sync.Mutex
+	written map[string]map[string]*entry // by message and subject
+}
+
+type entry struct {
+	at      time.Time
+	omitted int // repeats since then
+}
+
+// admit reports whether a record may be written, and how many repeats were omitted before it.
+func (h *history) admit(now time.Time, message, subject string) (omitted int, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	subjects := h.subjectsLocked(message)
+	last := subjects[subject]
+	switch {
+	case last != nil && now.Sub(last.at) < interval:
+		last.omitted++
+		return 0, false
+	case last != nil:
+		omitted = last.omitted
+	case len(subjects) >= maxSubjects:
+		maps.DeleteFunc(subjects, func(_ string, e *entry) bool { return now.Sub(e.at) >= interval })
+		if len(subjects) >= maxSubjects {
+			return 0, false
+		}
+	}
+	subjects[subject] = &entry{at: now}
+	return omitted, true
+}
+
+// subjectsLocked returns the entries of a message.
+func (h *history) subjectsLocked(message string) map[string]*entry {
+	const maxMessages = 256 // reached only by a caller that formats values into its messages
+	if h.written == nil || len(h.written) > maxMessages {
+		h.written = make(map[string]map[string]*entry)
+	}
+	if h.written[message] == nil {
+		h.written[message] = make(map[string]*entry)
+	}
+	return h.written[message]
+}
+
+// panicsOnly is a handler that passes on only the errors that have a stack.
+type panicsOnly struct {
+	next func() slog.Handler
+}
+
+// Enabled implements [slog.Handler].
+func (h panicsOnly) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelError && h.next().Enabled(ctx, level)
+}
+
+// Handle implements [slog.Handler].
+func (h panicsOnly) Handle(ctx context.Context, r slog.Record) error {
+	for a := range r.Attrs {
+		if a.Key == "stack" {
+			return h.next().Handle(ctx, r)
+		}
+	}
+	return nil
+}
+
+// WithAttrs implements [slog.Handler].
+func (h panicsOnly) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return panicsOnly{func() slog.Handler { return h.next().WithAttrs(slices.Clone(attrs)) }}
+}
+
+// WithGroup implements [slog.Handler].
+func (h panicsOnly) WithGroup(name string) slog.Handler {
+	return panicsOnly{func() slog.Handler { return h.next().WithGroup(name) }}
+}
