@@ -285,6 +285,7 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 		}
 		ep.unlockAndRun(wake)
 	} else {
+		ep.makeSpace()
 		waiter = new(sender)
 		waits, err := ep.offer(lane, item{event: event, value: value, req: r, size: size}, waiter)
 		if err != nil {

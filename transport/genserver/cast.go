@@ -84,7 +84,9 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 // offerCast handles a cast to a mailbox that is full or draining. The caller has locked
 // ep, and offerCast unlocks it.
 func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
-	if o := originOf(ctx); !ep.draining && ep.box.policy() == Block && o.waits(ep.addr) {
+	ep.makeSpace()
+	blocks := !ep.draining && ep.box.policy() == Block && !ep.box.hasCapacity(it.size)
+	if o := originOf(ctx); blocks && o.waits(ep.addr) {
 		ep.stats.Overloads++
 		ep.mu.Unlock()
 		err := fmt.Errorf("%w: mailbox is full, and blocking would deadlock the server", transport.ErrOverload)

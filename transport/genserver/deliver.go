@@ -40,6 +40,10 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		return true
 	}
 	accept := !ep.draining && ep.box.hasCapacity(size)
+	if !accept {
+		ep.makeSpace()
+		accept = !ep.draining && ep.box.hasCapacity(size)
+	}
 	if !accept && !ep.draining && ep.box.policy() == Block && !(ep.box.hasTurn(d.Link) && ep.box.fits(size)) {
 		ep.blockLink(d.Link, size)
 		return false

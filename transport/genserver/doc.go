@@ -28,6 +28,9 @@
 //     supervised restart.
 //   - A panic in a handler fails the call and crashes the server, which its supervisor
 //     may restart (see [Supervise]). It never terminates the process.
+//   - A failure that no caller receives is logged, with a limit on repeats: a panic with its
+//     stack, a failed restart, and a cast that fails or is dropped. See
+//     [transport.Kernel.FailureLogger].
 //   - A call cycle fails immediately instead of deadlocking, even across nodes,
 //     provided that handlers pass on their context. Detection covers a single chain of
 //     calls. If two servers call each other at the same time on behalf of different
@@ -56,7 +59,7 @@
 // Two opt-ins trade generality for speed. [Server.SetInline] handles a call in the
 // goroutine that delivers it, and [HandleBorrowed] reuses the memory of large requests.
 //
-// The package imports only transport, transport/wire and the standard library. Its
+// The package imports only packages of its own module, and the standard library. Its
 // messages are specified in [the wire format].
 //
 // Replies to queued remote calls share a write. A reply waits for at most 1 ms if the

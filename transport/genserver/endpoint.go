@@ -97,9 +97,48 @@ func (ep *endpoint) settle(r *request, state uint32, value any, err error) bool 
 	if ep.isDrained() {
 		wake = ep.box.interrupt()
 	}
+	if state == canceled || state == expired {
+		ep.box.noteAbandoned()
+	}
+	sweep := ep.box.hasBlocked() && ep.box.needsSweep()
 	ep.mu.Unlock()
 	rouse(wake)
+	if sweep {
+		ep.sweep()
+	}
 	return true
+}
+
+// makeSpace sweeps a full mailbox if that is due. ep is locked, but is unlocked during the sweep.
+func (ep *endpoint) makeSpace() {
+	if ep.box.needsSweep() {
+		ep.mu.Unlock()
+		ep.sweep()
+		ep.mu.Lock()
+	}
+}
+
+// sweep removes the abandoned calls from the mailbox, and gives their space to the blocked senders.
+// The server would skip those calls, but it may be busy for long.
+func (ep *endpoint) sweep() {
+	var links []transport.LinkID
+	ep.mu.Lock()
+	wake := ep.box.interrupt()
+	removed := ep.box.removeAbandoned()
+	for len(removed) > 0 {
+		link := ep.box.admit()
+		if link == (transport.LinkID{}) {
+			break
+		}
+		links = append(links, link)
+	}
+	ep.mu.Unlock()
+
+	rouse(wake)
+	for i := range removed {
+		ep.lose(&removed[i], transport.ErrCanceled)
+	}
+	ep.resumeLinks(links)
 }
 
 // isDrained reports whether the server is stopping and awaits no deferred reply. ep is locked.
@@ -187,6 +226,8 @@ func (ep *endpoint) lose(it *item, why error) {
 	case it.from != nil && it.from.link != transport.LinkID{}:
 		code, _, _ := describe(why)
 		it.from.link.Dropped(ep.name, 1, code)
+	case it.kind == toHandler:
+		ep.logLostCast(it.event, why)
 	}
 	ep.observeLost(it, why)
 	it.release()

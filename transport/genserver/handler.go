@@ -57,6 +57,7 @@ func (f From) IsCall() bool { return f.call != nil }
 // terminates. A goroutine that outlives the handler must use [Detach] on ctx.
 //
 // If fn returns an error, the call fails; [Error] describes what the caller receives.
+// The error of a cast is logged.
 // If fn panics, the call fails with [transport.ErrCrashed] and the server crashes. Its
 // supervisor, if it has one, may restart it.
 func Handle[Req, Rep any](s *Server, event string, fn func(ctx context.Context, from From, req Req) (Rep, error)) {

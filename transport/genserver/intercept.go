@@ -188,7 +188,7 @@ func (o *outcome) end(err error) {
 func (o *outcome) report(done func(error), err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			o.ep.observe(Observation{Server: o.ep.name, Err: &CrashError{Server: o.ep.name, Value: v, Stack: debug.Stack()}})
+			o.ep.reportPanic("interceptor panicked", v, debug.Stack())
 		}
 	}()
 	done(err)

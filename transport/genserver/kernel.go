@@ -12,9 +12,10 @@ import (
 // and documents each method.
 //
 // This package delivers local messages itself, so it calls Call, Cast, CastMulti and
-// Monitor only for remote nodes. It also calls [transport.Kernel.WarnOmitted] and
-// [transport.Kernel.Interceptors] if the implementation has those methods. A wrapper
-// must forward Interceptors, or its requests and servers bypass them.
+// Monitor only for remote nodes. It also calls [transport.Kernel.WarnOmitted],
+// [transport.Kernel.FailureLogger] and [transport.Kernel.Interceptors] if the implementation
+// has those methods. A wrapper must forward Interceptors, or its requests and servers bypass
+// them. Without FailureLogger, only panics are logged, to [log/slog.Default].
 type Kernel interface {
 	ID() string
 	EncodeLocal() bool

@@ -214,6 +214,7 @@ func (s *Server) conclude(it *item, value any, err error) {
 	case r == nil || r.kind != ofCall:
 		if err != nil && err != Later {
 			s.failed++
+			s.logFailedCast(it.event, s.sender.node, err)
 		}
 		return
 	case err == nil:

@@ -30,6 +30,8 @@ type mailbox struct {
 	bytes    int64     // total size of the items ever queued
 	senders  []*sender // blocked, oldest first
 
+	abandoned int // calls whose callers have given up since the last removeAbandoned; not all are queued
+
 	_     [64]byte     // keeps the consumer's writes off the senders' cache lines
 	taken atomic.Int64 // total size of the items ever removed
 	_     [64]byte
@@ -361,6 +363,44 @@ func (b *mailbox) evict(ln *lane) (it item, ok bool) {
 	it, ln.in[0] = ln.in[0], item{}
 	ln.in = ln.in[1:]
 	return it, true
+}
+
+// sweepShare is the inverse of the part of a full mailbox that abandoned calls may take. Their
+// removal scans the mailbox, so it also bounds the amortized cost for each call.
+const sweepShare = 128
+
+// noteAbandoned counts a call whose caller has given up.
+func (b *mailbox) noteAbandoned() { b.abandoned++ }
+
+// needsSweep reports whether enough calls were abandoned to justify removeAbandoned.
+func (b *mailbox) needsSweep() bool {
+	n, _ := b.waiting()
+	return b.abandoned > n/sweepShare
+}
+
+// removeAbandoned removes and returns the unclaimed calls that have ended. The caller must have
+// interrupted the consumer, which then claims no more items of its run.
+func (b *mailbox) removeAbandoned() (removed []item) {
+	b.abandoned = 0
+	remove := func(it item) bool {
+		if it.req == nil || it.req.state.Load() == pending {
+			return false
+		}
+		b.noteTaken(it.size)
+		removed = append(removed, it)
+		return true
+	}
+	for i := laneUrgent; i < laneCount; i++ {
+		ln := &b.lanes[i]
+		at := ln.at
+		if ln == b.cur {
+			at = b.position()
+		}
+		kept := slices.DeleteFunc(ln.out[at:], remove)
+		ln.out = ln.out[:at+len(kept)]
+		ln.in = slices.DeleteFunc(ln.in, remove)
+	}
+	return removed
 }
 
 // block appends s to the blocked senders.

@@ -614,6 +614,7 @@ func TestTimedOutMessagesAreObserved(t *testing.T) {
 			return err
 		}
 		send(ask) // in the mailbox
+		want(p.t, cast(p, "srv", "put", "takes its place"), nil)
 		wants := map[string]int{transport.ErrTimeout.Error(): 1}
 		if p.here == p.there { // remote messages would wait in the kernel instead
 			send(ask)
@@ -630,7 +631,7 @@ func TestTimedOutMessagesAreObserved(t *testing.T) {
 		if !maps.Equal(got, wants) {
 			p.t.Errorf("the observer was told of %v, want %v", got, wants)
 		}
-		if got := h.Stats(); int(got.Expired) != wants[transport.ErrTimeout.Error()] || got.Handled != 1 {
+		if got := h.Stats(); int(got.Expired) != wants[transport.ErrTimeout.Error()] || got.Handled != 2 {
 			p.t.Errorf("stats are %+v", got)
 		}
 	})

@@ -14,6 +14,9 @@ import (
 // size of a local message is its encoded length if the kernel has EncodeLocal set, its
 // length if it is a string or byte slice, and otherwise zero.
 //
+// A full mailbox makes space by removing the calls whose callers have stopped waiting, unless
+// they are less than 1% of its messages.
+//
 // Memory use can exceed Bytes, because a remote message keeps its read buffer alive.
 // Each of the first 64 queued messages can retain 64 KiB. Later messages usually retain
 // little more than their own size, and at worst nine times Bytes in total.
@@ -38,10 +41,14 @@ type Policy uint8
 
 const (
 	// Block applies backpressure: the sender waits until the mailbox has space, its
-	// context is done or its call times out. A cast waits for at most the kernel's
-	// CallTimeout. Blocked senders are admitted in FIFO order. Messages from other
-	// nodes are buffered by the transport, whose flow control slows the remote senders.
-	// A server's cast to itself never blocks; it fails with [transport.ErrOverload].
+	// context is done or its call times out. A local cast waits for at most the kernel's
+	// CallTimeout. Blocked senders are admitted in FIFO order. A server's cast to itself
+	// never blocks; it fails with [transport.ErrOverload].
+	//
+	// Messages from other nodes are buffered by the transport, whose flow control then
+	// blocks all casts from the sender's node to this one. A remote cast waits until its
+	// context is done. Two full servers that cast to each other from their handlers
+	// therefore deadlock, unless those casts have a deadline.
 	//
 	// While a supervised server waits for Group.Backoff, or once its restart has taken a
 	// second, Block acts as [Reject], also for the senders that were blocked. Their

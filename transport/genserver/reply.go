@@ -42,6 +42,7 @@ func (f From) answer(rep any, err error) error {
 func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context) (Rep, error)) (Rep, error) {
 	ctx = Detach(ctx)
 	from.cast.beginAsync()
+	event := from.castEvent()
 	go func() {
 		ended := false
 		defer func() {
@@ -58,6 +59,9 @@ func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context)
 		case err == Later:
 			from.cast.end(nil)
 		case from.call == nil:
+			if err != nil && from.to != nil {
+				from.to.logFailedCast(event, from.node, err)
+			}
 			from.endCast(handlerError(err))
 		case err != nil:
 			from.ReplyError(err)
@@ -68,6 +72,14 @@ func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context)
 	}()
 	var none Rep
 	return none, Later
+}
+
+// castEvent returns the event of a cast, and "" for a call. Only the handler may call it.
+func (f From) castEvent() string {
+	if f.call != nil || f.to == nil {
+		return ""
+	}
+	return f.to.running
 }
 
 // endCast records the result of the Async function of a cast.
@@ -128,6 +140,7 @@ func badReply(err error) error { return fmt.Errorf("%w: %w", ErrBadReply, err) }
 func (f From) crash(value any) {
 	s := f.to
 	reason := &CrashError{Server: s.ep.name, Value: value, Stack: debug.Stack()}
+	s.ep.logCrash(reason)
 	if f.call != nil {
 		s.ep.settle(f.call, answered, nil, reason.withoutStack())
 	}

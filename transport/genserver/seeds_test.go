@@ -92,6 +92,22 @@ func (p *program) run() {
 	pass(time.Minute)
 	settle()
 	p.check(servers)
+	p.checkAbandoned(servers["one@a"])
+}
+
+// checkAbandoned fills the mailbox of s with calls that time out, and verifies that a cast still fits.
+func (p *program) checkAbandoned(s *genserver.Server) {
+	d := p.dice("abandon")
+	s.Pause()
+	for range 4 + d.IntN(4) {
+		caller := p.nodes[[]string{"a", "b"}[d.IntN(2)]]
+		go genserver.Call[string](context.Background(), caller, s.Name()+"@"+s.Node(), "ask", "abandoned")
+		pass(time.Duration(d.IntN(3000)) * time.Millisecond)
+	}
+	pass(time.Minute)
+	if err := genserver.Cast(context.Background(), s.Kernel(), s.Name(), "put", 0); err != nil {
+		p.t.Errorf("a cast behind abandoned calls: %v", err)
+	}
 }
 
 // server returns the init function of a server that is occasionally slow.

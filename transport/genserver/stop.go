@@ -72,7 +72,7 @@ func (ep *endpoint) endsWith(s *Server) bool {
 
 // Kill terminates the server immediately. Calls that are being handled fail with
 // [transport.ErrStopped], and queued calls fail with [transport.ErrNoServer]. Queued
-// casts are discarded and counted in [Stats].
+// casts are discarded, logged and counted in [Stats].
 //
 // Kill cancels the context of a running handler, but does not wait for it. The
 // [Server.OnStop] functions run after that handler returns.
@@ -139,6 +139,7 @@ func (s *Server) failAll(calls []*request, reason error) {
 // crash ends an incarnation whose init or loop failed, panicked or called [runtime.Goexit].
 func (s *Server) crash(reason error) {
 	if crash, ok := reason.(*CrashError); ok {
+		s.ep.logCrash(crash) // first, because a program may exit as soon as it learns of the crash
 		s.cast.end(crash.withoutStack())
 	}
 	ready := s.ready
@@ -304,7 +305,7 @@ func (s *Server) retire(reason error) bool {
 }
 
 // runHook calls an OnStop function and waits for it. It uses a new goroutine, so that a panic or
-// [runtime.Goexit] is reported to the observer and does not interrupt the shutdown.
+// [runtime.Goexit] is reported and does not interrupt the shutdown.
 func (s *Server) runHook(hook func(error), reason error) {
 	done := make(chan struct{})
 	go func() {
@@ -312,7 +313,7 @@ func (s *Server) runHook(hook func(error), reason error) {
 		returned := false
 		defer func() {
 			if !returned {
-				s.ep.observe(Observation{Server: s.ep.name, Err: &CrashError{Server: s.ep.name, Value: recover(), Stack: debug.Stack()}})
+				s.ep.reportPanic("OnStop function panicked", recover(), debug.Stack())
 			}
 		}()
 		hook(reason)

@@ -138,9 +138,13 @@ func (v *supervisor) beginStartLocked(c *child) {
 		c.limitStartLocked()
 	}
 	previous, attempt := c.ep, c.attempts
+	restart := c.begun || v.restarted // otherwise the caller of Start gets the error
 	go func() {
 		defer cancel()
 		ep, err := c.start(ctx, previous, attempt)
+		if err != nil && restart && ctx.Err() == nil {
+			logFailure(v.s.ep.k, "server failed to restart", c.Name, err)
+		}
 		v.mu.Lock()
 		exits := v.startedLocked(c, ep, err)
 		v.advanceLocked()
@@ -169,7 +173,7 @@ func (v *supervisor) startedLocked(c *child, ep *endpoint, err error) []exit {
 		// This was its last attempt, and the children that depend on it get none.
 		c.phase, c.notBefore = waiting, never
 	default:
-		v.restartLocked(c)
+		v.restartLocked(c, err)
 	}
 	return exits
 }
@@ -217,20 +221,20 @@ func (v *supervisor) exitedLocked(c *child, e exit) (end bool) {
 		c.retireLocked()
 		return true
 	}
-	v.restartLocked(c)
+	v.restartLocked(c, e.reason)
 	v.advanceLocked()
 	return false
 }
 
 // restartLocked dooms a child that has failed and the siblings that the strategy selects, or gives
 // up.
-func (v *supervisor) restartLocked(failed *child) {
+func (v *supervisor) restartLocked(failed *child, cause error) {
 	now := time.Now()
 	failed.phase = doomed
 	v.restarts = slices.DeleteFunc(v.restarts, func(t time.Time) bool { return now.Sub(t) > v.group.Period })
 	v.restarts = append(v.restarts, now)
 	if len(v.restarts) > v.group.Intensity {
-		v.giveUpLocked()
+		v.giveUpLocked(&gaveUpError{failed.Name, cause})
 		return
 	}
 
@@ -248,13 +252,29 @@ func (v *supervisor) restartLocked(failed *child) {
 	}
 }
 
-// giveUpLocked makes the supervisor terminate with [ErrGaveUp].
-func (v *supervisor) giveUpLocked() {
-	v.failLocked(ErrGaveUp)
+// giveUpLocked makes the supervisor terminate with reason.
+func (v *supervisor) giveUpLocked(reason error) {
+	v.failLocked(reason)
 	if v.stage != booting { // otherwise boot returns the error
-		v.s.do(func() { v.s.fail(ErrGaveUp) })
+		v.s.do(func() {
+			logFailure(v.s.ep.k, "supervisor gave up", v.s.ep.name, reason)
+			v.s.fail(reason)
+		})
 	}
 }
+
+// A gaveUpError is [ErrGaveUp] with the last failure. It does not wrap the cause: a supervisor whose
+// child was stopped too often must not look as if it had been stopped itself.
+type gaveUpError struct {
+	child string
+	cause error
+}
+
+func (e *gaveUpError) Error() string {
+	return fmt.Sprintf("%v: child %q: %v", ErrGaveUp, e.child, e.cause)
+}
+
+func (e *gaveUpError) Unwrap() error { return ErrGaveUp }
 
 // shutDown stops the children in reverse order. It is the supervisor's OnStop function.
 func (v *supervisor) shutDown(reason error) {

@@ -3,6 +3,7 @@ package genserver_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
@@ -54,7 +55,7 @@ func inWorld(t *testing.T, net *transporttest.Network, test func(w *world)) {
 // node starts a node whose events w records. If change is not nil, it edits the configuration first.
 func (w *world) node(id string, change func(*transport.Config)) *transport.Kernel {
 	w.t.Helper()
-	c := transport.Config{ID: id, Addr: "127.0.0.1:0", Insecure: true}
+	c := transport.Config{ID: id, Addr: "127.0.0.1:0", Insecure: true, Logger: slog.New(slog.DiscardHandler)}
 	if w.net != nil {
 		c.Addr, c.InsecureAnywhere, c.Network = id+":1", true, w.net.Host(id)
 	}

@@ -56,6 +56,7 @@ func (g *Guard) Do(key string, fn func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			crash := &genserver.CrashError{Server: protocol.EntityServer(g.Kind, key, ""), Value: v, Stack: debug.Stack()}
+			g.Log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
 			g.report(crash)
 			err = crash
 		}
@@ -63,7 +64,6 @@ func (g *Guard) Do(key string, fn func() error) (err error) {
 	return fn()
 }
 
-func (g *Guard) report(crash *genserver.CrashError) {
-	g.Log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
+func (g *Guard) report(*genserver.CrashError) {
 	g.crashes.Add(1)
 }
