@@ -150,7 +150,7 @@ var packageRules = []packageRule{
 	entityPart("actor", "gate", "commit", "keys", "dedup", "store", "hotkeys", "flow", "protocol"),
 	entityPart("outbox", "outbox/scheduler", "outbox/memory", "outbox/queue", "outbox/delivery", "outbox/policy", "route", "store", "flow", "protocol"),
 	entityPart("outbox/scheduler", "outbox/queue", "outbox/delivery", "outbox/policy", "route", "store", "flow", "protocol"),
-	entityPart("outbox/queue", "outbox/policy", "store", "protocol"),
+	entityPart("outbox/queue", "outbox/policy", "store", "flow", "protocol"),
 	entityPart("outbox/memory", "outbox/delivery", "outbox/policy", "route", "store", "flow", "protocol"),
 	entityPart("outbox/delivery", "outbox/policy", "gate", "route", "store", "flow", "protocol"),
 	withoutClock(entityPart("outbox/policy", "store", "protocol")),

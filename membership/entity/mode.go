@@ -112,6 +112,7 @@ func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*s
 	m.queue = store.NewQueueClient(q, m.client, o.name)
 	m.checked = health.StoreAccess{Client: m.client, Identity: identity, Records: m.records, Queue: q}
 	c := queue.Config{Kind: o.name, Log: log, Timeout: o.storeTimeout, Client: m.queue, Table: o.store.table, Lacks: o.store.warning()}
+	c.Finder, _ = store.InnerTable(o.store.Store).(store.Finder)
 	if o.store.leases.err == nil {
 		c.Leases = leases{o.store.leases.impl}
 	}
@@ -173,12 +174,13 @@ func (m *storeMode) stored() storedParts { return m.storedParts }
 func (m *storeMode) parts(t *keys.Table, p code, deliveries delivery.Config) modeParts {
 	own, rows, sent := m.newOutbox(deliveries)
 	out := outbox.NewAdopting(own, deliveries)
-	sharing := &sharingDetector{cluster: deliveries.Routes.Router(deliveries.Kind).Cluster(), log: deliveries.Log}
+	router := deliveries.Routes.Router(deliveries.Kind)
+	sharing := &sharingDetector{cluster: router.Cluster(), log: deliveries.Log}
 	m.commits = &commit.InStore{
 		Life: deliveries.Life, Kind: deliveries.Kind, Client: m.client, StoreID: m.id,
 		KeepRequests: m.options.keepRequests, Requests: m.requests,
 		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: sent,
-		Conflicted: sharing.noteConflict,
+		Conflicted: sharing.noteConflict, Writers: router, LeasedAt: rows.LeasedAt,
 		Epoch: func() context.Context {
 			epoch, _ := t.Current()
 			return epoch.Context

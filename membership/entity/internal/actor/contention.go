@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
-// This file keeps the writes of other hosts from wasting the run of a message or an alarm. The version check
+// This file keeps the writes of other hosts from wasting the run of a handler. The version check
 // would catch them, but only after the handler's external effects. Package scheduler describes the whole rule.
 
 // fencePatience is how long a delivery competes for its key with the calls at separated replicas.
@@ -37,11 +37,20 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	if a.run.Delivery && a.contention.epoch != epoch {
 		return a.prepareDelivery(ctx, epoch, separated)
 	}
-	isUpdate := !a.run.Delivery && !h.readOnly && !h.background
-	if separated && isUpdate {
-		return a.prepareUpdate(ctx, a.freshness(h))
+
+	need := a.freshness(h)
+	// A separated replica's delivery holds its key, so the state is still current. Any other run that may write
+	// must expect that a load balancer has sent the key's last update to another replica.
+	holdsKey := separated && a.run.Delivery
+	isUpdate := !holdsKey && !h.readOnly && !h.background
+	if isUpdate && a.pool.config.Mode.Shared() {
+		need = need.Checked()
 	}
-	loaded, err = a.prepare(ctx, a.freshness(h))
+	if separated && isUpdate {
+		return a.prepareUpdate(ctx, need)
+	}
+
+	loaded, err = a.prepare(ctx, need)
 	if err == nil && loaded && !separated { // the next delivery need not load the state again
 		a.contention.epoch = epoch
 	}

@@ -54,7 +54,7 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 	case DelayedEvent:
 		r.Pending, err = d.delayed(ctx, q)
 	case RetryEvent:
-		r.Found, err = d.repair(ctx, q, d.Client.Retry)
+		r.Found, err = d.repair(ctx, q, d.Queue.Retry)
 	case DropEvent:
 		r, err = d.drop(ctx, q)
 	case DropMessagesEvent:

@@ -31,8 +31,9 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 		}
 		err = e.attempt(ctx)
 	}
-	// The commit has also deleted the key's alarm, which a replica would run on the state that it still has.
-	if err == nil && e.hadRows {
+	// A replica may still have the state or the rows. An empty record counts too, because an earlier erasure may
+	// have failed at this step.
+	if err == nil && e.existed && d.Queue != nil {
 		err = d.recall(ctx, q.Kind)
 	}
 	if err == nil && d.Queue != nil {
@@ -46,12 +47,13 @@ type erasure struct {
 	Direct
 	kind, key string
 	count     int  // of the messages and the state
-	hadRows   bool // the key had a message or an alarm
+	existed   bool // the key had a record or a message
 }
 
 func (e *erasure) attempt(ctx context.Context) error {
 	mode := &commit.InStore{
 		Life: ctx, Kind: e.kind, Client: e.States, Requests: e.Requests, KeepRequests: keepAllRequests, Alarms: noSchedule{},
+		Writers:   noWriters{},
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}
 	c := mode.Open(e.key, "", "", new(repair))
@@ -67,9 +69,7 @@ func (e *erasure) attempt(ctx context.Context) error {
 	if err != nil || record.Version == 0 { // a write would only add the key's name
 		return err
 	}
-	if old.Alarm != 0 && e.Queue != nil {
-		e.hadRows = true
-	}
+	e.existed = true
 	next := old
 	next.State = nil
 	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})
@@ -93,7 +93,7 @@ func (e *erasure) dropMessages(ctx context.Context) error {
 	n, err := e.Client.DropMessages(ctx, e.kind, e.key)
 	e.count += n
 	if n > 0 {
-		e.hadRows = true
+		e.existed = true
 	}
 	return err
 }
@@ -104,3 +104,10 @@ type noSchedule struct{}
 func (noSchedule) Set(string, store.AlarmTime) {}
 
 func (noSchedule) Reset(string, store.AlarmTime) {}
+
+// noWriters is the [commit.Writers] of a process that keeps no state.
+type noWriters struct{}
+
+func (noWriters) Separated() bool { return false }
+
+func (noWriters) ForeignWrites() uint64 { return 0 }

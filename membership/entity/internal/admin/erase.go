@@ -33,15 +33,15 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		return 0, err
 	}
 	h.preemptElsewhere(key)
-	hadRows := false
+	hadData := false
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
 		// The messages go first, or after a failure they could create the key again.
 		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
 		if err != nil {
 			return err
 		}
-		if count > 0 || old.Alarm != 0 {
-			hadRows = true
+		if count > 0 || old.Alarm != 0 || len(old.State) > 0 {
+			hadData = true
 		}
 		record, err := h.States.committed(ctx, key, "")
 		neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name
@@ -61,7 +61,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	if err == nil {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}
-	if err == nil && hadRows {
+	if err == nil && hadData {
 		err = h.recall(ctx)
 	}
 	return count, err

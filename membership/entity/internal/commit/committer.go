@@ -23,6 +23,12 @@ type Mode interface {
 
 	// Durable reports whether a state outlives its activation without the host's table.
 	Durable() bool
+
+	// Shared reports whether separated replicas can write the host's keys at any time.
+	Shared() bool
+
+	// Doubt records that the store may differ from any state that the host has loaded; see [Committer.Doubted].
+	Doubt()
 }
 
 // A Committer loads and commits the state of one activation. Only the entity's goroutine may call
@@ -35,6 +41,10 @@ type Committer interface {
 	// Load returns the committed state, unless the activation's own copy is fresh enough. If stale is
 	// set, the activation has no valid copy.
 	Load(ctx context.Context, need Freshness, stale bool) (s Snapshot, loaded bool, err error)
+
+	// Doubted reports whether the host has found a reason to doubt the state since it was read. The next
+	// handler then needs the [Latest] one.
+	Doubted() bool
 
 	// Schedule sets the alarms of the committed state, if they differ from the stored ones, as after a change to
 	// the program. No commit may be in flight.
@@ -132,9 +142,21 @@ const (
 	// Recent accepts a state that is at most CacheAge old, or older while the store fails.
 	Recent
 
+	// Confirmed reads the store, unless the run overlaps with another update, whose commit is about to check the
+	// version. It is then like Uncommitted, so the updates of a hot key still share their commits.
+	Confirmed
+
 	// Latest reads the store.
 	Latest
 )
+
+// Checked returns the freshness that replaces f if other processes write the key too.
+func (f Freshness) Checked() Freshness {
+	if f <= Uncommitted {
+		return Confirmed
+	}
+	return Latest
+}
 
 // CacheAge is the time after which a [Recent] state is checked against the store.
 const CacheAge = 2 * time.Second
@@ -153,9 +175,7 @@ type Run struct {
 
 	Messages []store.Message
 
-	// Took is the duration of the handler of a message or an alarm.
-	Took time.Duration
-
+	ReadOnly bool // the handler cannot change the state
 	Delivery bool // the handler is that of a message or an alarm
 	RanAlarm bool // the key's alarm was due, and has succeeded
 	Repeated bool // Result is that of an earlier attempt, and no handler ran
@@ -177,9 +197,20 @@ type Reply struct {
 	Result  protocol.Result
 	Changed bool // the run changed the state
 
+	// Took is the duration of the handler, if it is that of a message, an alarm, or a method in store mode.
+	Took time.Duration
+
 	// For a poll, Seen is that of the invocation, and StateHash is the hash of the observed state.
 	Seen      []byte
 	StateHash uint64
+}
+
+// fail answers the call with the error of its commit.
+func (r *Reply) fail(err error) {
+	if err == protocol.ErrConflict {
+		err = protocol.ConflictAfter(r.Took)
+	}
+	r.From.ReplyError(err)
 }
 
 // setAlarm updates the schedule after a commit.

@@ -32,6 +32,7 @@ type dormantRecord struct {
 	epoch   context.Context // once it is done, the key may have had another owner
 
 	generation uint64 // of the host's fence, when the record was read
+	doubts     uint64 // of the host, at that time
 
 	consumed dedup.RecentSet // only for a finished job, which has no Record
 }

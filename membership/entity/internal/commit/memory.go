@@ -30,6 +30,12 @@ func (m *InMemory) Open(key, state, meta string, _ Activation) Committer {
 // Durable implements [Mode].
 func (m *InMemory) Durable() bool { return false }
 
+// Shared implements [Mode].
+func (m *InMemory) Shared() bool { return false }
+
+// Doubt implements [Mode].
+func (m *InMemory) Doubt() {}
+
 // trimInterval is the number of receipts after which a memoryCommitter trims them, which takes time
 // proportional to their number.
 const trimInterval = 256
@@ -66,6 +72,8 @@ func (c *memoryCommitter) Admit(_ context.Context, inv *protocol.Invocation) (fl
 func (c *memoryCommitter) Load(_ context.Context, _ Freshness, stale bool) (Snapshot, bool, error) {
 	return c.committed, stale, nil
 }
+
+func (c *memoryCommitter) Doubted() bool { return false }
 
 func (c *memoryCommitter) Schedule(_ context.Context, s Snapshot) error {
 	c.mu.Lock()

@@ -46,10 +46,26 @@ type InStore struct {
 	// Epoch returns a context that is done once the owner of any key may have changed.
 	Epoch func() context.Context
 
+	// Writers describes the other processes that write the host's keys.
+	Writers Writers
+
+	// LeasedAt returns a time at which the row of a scheduler's task still existed, or the zero time.
+	LeasedAt func(task uint64) time.Time
+
+	doubts    atomic.Uint64 // the calls of Doubt
 	conflicts atomic.Uint64
 	dormant   dormantRecords
 	filter    nameFilter
 	finished  dormantRecords // of jobs, which would otherwise displace the dormant states
+}
+
+// Writers is a host's knowledge of the processes that write its keys without telling it.
+type Writers interface {
+	// Separated reports whether a separated replica may be serving the same keys.
+	Separated() bool
+
+	// ForeignWrites returns a number that changes after such processes may have written any key.
+	ForeignWrites() uint64
 }
 
 // Open implements [Mode].
@@ -57,12 +73,24 @@ func (m *InStore) Open(key, _, _ string, a Activation) Committer {
 	c := &storeCommitter{mode: m, key: key, activation: a, generation: m.Client.Fence.Generation()}
 	c.progress.L = &c.mu
 	c.previous = m.dormant.take(key) // whoever holds the key may write it, so the record must not stay
+	if c.previous != nil {
+		c.doubts = c.previous.doubts
+	}
 	c.recallFinished()
 	return c
 }
 
 // Durable implements [Mode].
 func (m *InStore) Durable() bool { return true }
+
+// Shared implements [Mode].
+func (m *InStore) Shared() bool { return m.Writers.Separated() }
+
+// Doubt implements [Mode].
+func (m *InStore) Doubt() { m.doubts.Add(1) }
+
+// countDoubts returns a number that changes with each reason to doubt the loaded states.
+func (m *InStore) countDoubts() uint64 { return m.doubts.Load() + m.Writers.ForeignWrites() }
 
 // Conflicts returns the number of commits that found another version in the store.
 func (m *InStore) Conflicts() uint64 { return m.conflicts.Load() }
@@ -82,6 +110,7 @@ type storeCommitter struct {
 	revoked  bool
 	next     group
 	held     int // the replies in next and in flight
+	updates  int // those of them whose handlers could change the state
 	meta     dedup.Meta
 	requests tableRequests
 	consumed dedup.RecentSet // the IDs of the messages that runs have consumed
@@ -99,6 +128,9 @@ type storeCommitter struct {
 
 	// generation is that of the host's fence before the state was read.
 	generation uint64
+
+	// doubts is the result of countDoubts before the state was read.
+	doubts uint64
 
 	// previous is the record that the key's last activation has left, until the first Load. It may be nil.
 	previous *dormantRecord
@@ -123,6 +155,9 @@ func (c *storeCommitter) Admit(ctx context.Context, inv *protocol.Invocation) (f
 }
 
 func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (Snapshot, bool, error) {
+	if need == Confirmed && c.isUpdating() {
+		need = Uncommitted
+	}
 	// If the store is down, a read fails the call cleanly and names the cause, whereas a write leaves its
 	// outcome unknown. A key whose writes are in flight keeps batching, because the store may only be slow.
 	if need <= Uncommitted && c.mode.Client.Outcomes.Down() && !c.isFlushing() {
@@ -143,11 +178,16 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 	switch {
 	case guessed:
 		r = previous.Record
-	case stale || need == Latest || !c.isUsable(need):
+	case stale || need >= Confirmed || !c.isUsable(need):
+		doubts := c.mode.countDoubts()
 		var err error
 		r, err = c.fetch(ctx)
 		if err != nil {
 			return Snapshot{}, false, err
+		}
+		c.doubts = doubts
+		if need == Confirmed && !stale && c.isUsable(need) && r.Version == c.version {
+			return Snapshot{}, false, nil
 		}
 	case need == Recent && time.Since(c.checked) >= CacheAge:
 		r = c.refresh(ctx)
@@ -163,6 +203,8 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 	s, err := c.adopt(r, guessed)
 	return s, err == nil, err
 }
+
+func (c *storeCommitter) Doubted() bool { return c.doubts != c.mode.countDoubts() }
 
 // forget drops the knowledge of an earlier generation, in which the host may have used another database.
 func (c *storeCommitter) forget(generation uint64) {
@@ -325,6 +367,13 @@ func (c *storeCommitter) deduplicateAttempt(r *Run) (err error) {
 	case inv.Store == "":
 		r.Result, r.Repeated, err = c.meta.Lookup(inv)
 	case c.consumed.Has(inv.Message, time.Now()):
+		if c.consumed.CommittedBefore(inv.Message, c.mode.LeasedAt(inv.Task)) {
+			// The row has outlived the commit that deleted it, so the database has lost that commit, as in a
+			// failover to a lagging standby. It may have lost those of other keys too.
+			c.consumed.Remove([]string{inv.Message})
+			c.mode.Doubt()
+			return protocol.ErrRetry
+		}
 		r.Result, r.Repeated = protocol.Result{protocol.ResultReply}, true
 	case c.meta.HasRow(inv.Message):
 		// The message ran in memory mode, before the key was imported into the store.
@@ -366,13 +415,22 @@ func (c *storeCommitter) Remember(state []byte) {
 		return
 	}
 	record := store.Record{State: bytes.Clone(state), Meta: meta, Version: c.version}
-	c.mode.dormant.add(&dormantRecord{Record: record, key: c.key, stopped: time.Now(), epoch: epoch, generation: c.generation})
+	c.mode.dormant.add(&dormantRecord{
+		Record: record, key: c.key, stopped: time.Now(),
+		epoch: epoch, generation: c.generation, doubts: c.doubts,
+	})
 }
 
 func (c *storeCommitter) isFlushing() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.flushing
+}
+
+func (c *storeCommitter) isUpdating() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.updates > 0
 }
 
 // isUsable reports whether a handler with the given need may build on the activation's state.

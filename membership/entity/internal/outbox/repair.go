@@ -65,7 +65,7 @@ func (o *InStore) Retry(ctx context.Context, id string, reader bool) (bool, erro
 	if listed, err := o.lists(ctx, id, reader); !listed {
 		return false, err
 	}
-	return o.client.Retry(ctx, id)
+	return o.queue.Retry(ctx, id)
 }
 
 // Drop implements [Outbox].

@@ -11,6 +11,7 @@ import (
 // Recall follows the deletion of a kind's rows, and returns once no replica starts them any more. It acts like
 // a pause of no length: each replica returns the rows that it has not started, and can take again only those that
 // still exist. Replicas read the pause before they deliver anyway, so this needs no network, and adds no read.
+// They also load their states again, so no job starts from one that was erased.
 //
 // Recall takes a [Lease], unless the kind is paused. Its error wraps ErrIncomplete.
 func Recall(ctx context.Context, records store.Backend, kind string) error {
@@ -19,7 +20,7 @@ func Recall(ctx context.Context, records store.Backend, kind string) error {
 		err = AwaitLease(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: the rows are deleted, but a replica that has taken one may still start its handler: %v", protocol.ErrIncomplete, err)
+		return fmt.Errorf("%w: the data is deleted, but a replica that has loaded it may still start its handler: %v", protocol.ErrIncomplete, err)
 	}
 	return nil
 }

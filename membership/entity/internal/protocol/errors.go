@@ -43,7 +43,7 @@ var (
 	// code, so only [IsHeld] tells them apart. Its text is part of the protocol.
 	ErrHeld error = &genserver.Error{Code: CodeOf(ErrRetry), Text: heldText}
 
-	// ErrRepeatedConflict is an ErrConflict of a message or an alarm that has had several in a row.
+	// ErrRepeatedConflict is an ErrConflict of a call, a message or an alarm that has had several in a row.
 	ErrRepeatedConflict = fmt.Errorf("%w: another process keeps writing the key while the handler runs", ErrConflict)
 
 	// ErrShed reports that a queued call was refused before its handler ran. Clients report it as

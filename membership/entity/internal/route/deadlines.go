@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -27,6 +28,23 @@ const (
 
 // delivers reports whether c delivers a message or an alarm.
 func (c *call) delivers() bool { return c.inv.Message != "" || c.event == protocol.AlarmEvent }
+
+// runNested runs the call of a view for a handler. It ends up to a tenth sooner than the handler's time does.
+//
+// Two handlers that read each other's keys wait until one of them fails. If they began together, they would also
+// fail together, and the next jobs of their keys would begin together again. The random deadline lets one fail
+// first, so that the other gets its answer.
+func (c *call) runNested(ctx context.Context) ([]byte, error) {
+	deadline, bounded := ctx.Deadline()
+	spread := time.Until(deadline) / 10
+	if !bounded || spread <= 0 {
+		return run[[]byte](ctx, c)
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-rand.N(spread)))
+	defer cancel()
+	c.exceeded = "the calling handler is near its deadline or Kind.Timeout, as when two handlers read each other's keys"
+	return run[[]byte](ctx, c)
+}
 
 // attemptLimit returns the timeout to add to an attempt at a host, or 0 for none.
 func (c *call) attemptLimit(ctx context.Context, host Host) time.Duration {

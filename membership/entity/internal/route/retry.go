@@ -72,6 +72,7 @@ type call struct {
 	receipts    bool // the last attempt went to a host that keeps receipts
 	held        bool // an attempt was turned back with protocol.ErrHeld
 	crashes     int
+	conflicts   int
 	cutoff      time.Time // without a deadline, no attempt begins later
 
 	cancel    context.CancelFunc // of the timeout that limit has added, if any
@@ -139,8 +140,11 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 		default:
 			backoff.Wait(ctx, flow.PollMax, nil)
 		}
+		if again && errors.Is(err, protocol.ErrConflict) {
+			again = c.awaitConflict(ctx, err)
+		}
 		if !again || c.expired(ctx, reserve) {
-			return zero, c.withHold(c.withLimit(c.giveUp(ctx, err)))
+			return zero, c.withConflicts(c.withHold(c.withLimit(c.giveUp(ctx, err))))
 		}
 		placement = c.router.Placement()
 		owner, active = placement.HostOf(c.key)

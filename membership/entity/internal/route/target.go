@@ -78,6 +78,9 @@ func (t *Target) Invoke(ctx context.Context, key string, inv protocol.Invocation
 	if err != nil {
 		return nil, t.router.Undelivered(key, t.event, err)
 	}
+	if policy == Idempotent && ctx.Value(TxKey{}) != nil {
+		return c.runNested(ctx)
+	}
 	return run[[]byte](ctx, c)
 }
 

@@ -143,17 +143,26 @@ func ErrorText(err error, limit int) string {
 	return wire.Cut(text, limit)
 }
 
-// LogFailure logs at most one failure per second, and none that is normal while keys move or the
-// host closes. The error may be nil.
-func (r *Reporter) LogFailure(m *store.Message, err error) {
+// ReportFailure passes a failure to Config.Failed, and reports whether it is notable. One that is normal while
+// keys move or the host closes is not. The error may be nil.
+func (r *Reporter) ReportFailure(m *store.Message, err error) bool {
 	if err == nil || r.config.Life.Err() != nil || errors.Is(err, transport.ErrClosed) {
-		return
+		return false
 	}
 	if errors.Is(err, protocol.ErrNoTurn) || policy.Routine(err) {
-		return
+		return false
 	}
 	if r.config.Failed != nil {
 		r.config.Failed(*m, err)
+	}
+	return true
+}
+
+// LogFailure is like [Reporter.ReportFailure] for a delivery that will be repeated. It also logs at most one
+// notable failure per second.
+func (r *Reporter) LogFailure(m *store.Message, err error) {
+	if !r.ReportFailure(m, err) {
+		return
 	}
 	switch {
 	case policy.Classify(err) == policy.Postponed:

@@ -10,6 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -38,6 +39,16 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 		s.config.Schedule.Wake()
 	}
 	return true
+}
+
+// LeasedAt returns a time at which the row of a task still existed, as its lease proves, or the zero time.
+func (s *Scheduler) LeasedAt(serial uint64) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.tasks[serial]; t != nil {
+		return t.leasedAt
+	}
+	return time.Time{}
 }
 
 // End frees the slot of a handler that has returned. The next row need not wait for its commit. If the handler
@@ -189,7 +200,8 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
 	released := t.lane == nil
 	m := t.Message
-	m.Attempts = t.failures + 1
+	failures := t.failures
+	m.Attempts = failures + 1
 	if !released {
 		err = s.conflicts.note(t, err, time.Now())
 	}
@@ -198,7 +210,12 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		return
 	}
 	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
-	s.config.Reporter.LogFailure(&m, err)
+	verdict := policy.Judge(policy.Attempt{Err: err, Failures: failures, MaxAttempts: s.config.MaxAttempts, Exact: true})
+	if verdict.Status == store.StatusParked && s.config.Queue.HasLeases() {
+		s.config.Reporter.ReportFailure(&m, err) // flushReturns logs the parking
+	} else {
+		s.config.Reporter.LogFailure(&m, err)
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,0 +1,73 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// This file paces a call whose runs keep losing their commits to another writer.
+
+// The pause after a conflict doubles at most maxDoublings times, and up to maxConflictPause.
+const (
+	maxDoublings     = 8
+	maxConflictPause = 20 * time.Second
+)
+
+// conflictPause returns the longest pause after a call's nth conflict, given the duration of its handler.
+//
+// The shorter of two handlers always commits first, so a slow one can lose every run on a busy key, and repeat its
+// external effects each time. A single conflict is routine, and needs no pause.
+func conflictPause(n int, work time.Duration) time.Duration {
+	if n < 2 {
+		return 0
+	}
+	return min(work<<min(n-2, maxDoublings), maxConflictPause)
+}
+
+// awaitConflict counts a conflict, and pauses if the handler is slow. It reports false if another run would
+// not end in time. That run could only repeat the external effects, and leave the outcome unknown.
+func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
+	c.conflicts++
+	work := protocol.LostWork(conflict)
+	pause := conflictPause(c.conflicts, work)
+	if pause == 0 {
+		return true
+	}
+
+	deadline, bounded := ctx.Deadline()
+	if !bounded {
+		deadline = c.cutoff // set after the first failure
+	}
+	spare := time.Until(deadline) - work - work/4 - minReserve
+	if spare <= 0 {
+		return c.inv.InDoubt // only another attempt can settle the call
+	}
+
+	select {
+	case <-time.After(min(pause/2+rand.N(pause/2), spare)):
+	case <-ctx.Done():
+	}
+	return true
+}
+
+// withConflicts adds repeated conflicts to the error of a call, whose last attempt may only have timed out. The
+// result matches the same errors as err.
+func (c *call) withConflicts(err error) error {
+	request, ok := err.(*genserver.RequestError)
+	if c.conflicts < 2 || !ok || request.Verbatim {
+		return err
+	}
+	named := *request
+	if errors.Is(err, protocol.ErrConflict) {
+		named.Err = fmt.Errorf("%d runs failed with a %v%.0w", c.conflicts, protocol.ErrRepeatedConflict, request.Err)
+	} else {
+		named.Err = fmt.Errorf("%w; %d earlier runs failed with a %v", request.Err, c.conflicts, protocol.ErrRepeatedConflict)
+	}
+	return &named
+}

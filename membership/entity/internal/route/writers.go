@@ -1,0 +1,38 @@
+package route
+
+import (
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership"
+)
+
+// This file describes the processes outside the ring that write a kind's keys.
+
+// Separated implements commit.Writers.
+func (r *Router) Separated() bool { return r.Placement().Separated }
+
+// ForeignWrites implements commit.Writers. The last separated replica leaves stale states behind when it stops
+// or joins the ring.
+func (r *Router) ForeignWrites() uint64 { return r.Placement().reunions }
+
+// countReunions returns the reunions of p, which follows last. That may be nil.
+func countReunions(last, p *Placement) uint64 {
+	switch {
+	case last == nil:
+		return 0
+	case last.Separated && !p.Separated:
+		return last.reunions + 1
+	}
+	return last.reunions
+}
+
+// hasSeparatedHost reports whether a replica outside the node's ring may be running the handlers of a kind.
+func hasSeparatedHost(c *membership.Cluster, kind string) bool {
+	return slices.ContainsFunc(c.Separated(), func(r membership.Replica) bool {
+		// A replica lists no kinds while it starts or drains.
+		mayHost := len(r.Kinds) == 0 || slices.Contains(r.Kinds, kind)
+		// A former member has left or died, unless it keeps renewing its registration.
+		mayRun := r.Unreachable || len(c.Why(r.ID).Operations) == 0
+		return mayHost && mayRun
+	})
+}
