@@ -52,7 +52,9 @@ const (
 // methods require exclusive access. It uses 4 bytes per replica, in addition to its
 // nodes. The zero PartitionTable has no partitions and no nodes.
 //
-// The assignment and the encodings are specified in docs/internals/ring-format.md.
+// The assignment and the encodings are specified in [the ring format].
+//
+// [the ring format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/ring-format.md
 type PartitionTable struct {
 	nodes      []Node // in the caller's order
 	partitions int
@@ -84,7 +86,7 @@ type PartitionMove struct {
 //
 // The assignment depends only on the two numbers and on the IDs, weights and zones of
 // the nodes, so processes that know the same nodes agree without coordination. The price
-// is that a change of the nodes moves more replicas than necessary; docs/internals/ring-format.md
+// is that a change of the nodes moves more replicas than necessary; [the ring format]
 // has the figures. To move the minimum, keep the table and call
 // [PartitionTable.Reassign].
 //
@@ -96,6 +98,8 @@ type PartitionMove struct {
 // The error wraps [ErrOptions] if partitions is not 1 to [MaxPartitions] or replicas is
 // not 0 to [MaxReplicas]. For invalid nodes it wraps [ErrID], [ErrDuplicate],
 // [ErrWeight], [ErrMeta] or [ErrTooManyNodes], as with [New].
+//
+// [the ring format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/ring-format.md#movement
 func NewPartitionTable(nodes []Node, partitions, replicas int) (*PartitionTable, error) {
 	return NewSeededPartitionTable(nodes, partitions, replicas, 0)
 }

@@ -19,7 +19,7 @@ import (
 //  1. It creates as few new replicas as possible.
 //  2. It spreads the new replicas over the partitions, so that a partition moves only one
 //     replica wherever the same number of moves allows it. The search for such a table is
-//     bounded; docs/internals/ring-format.md describes its limits.
+//     bounded; [the ring format] describes its limits.
 //  3. The owner of a partition is a node that held it in t, unless none of them holds it
 //     any longer. The other such nodes precede the new replicas.
 //  4. Ownership is as even as the third goal allows, and changes as little as possible.
@@ -39,6 +39,8 @@ import (
 // The errors are those of [NewPartitionTable]. In addition, the error wraps [ErrUnknown]
 // if a drained ID is not in nodes, and [ErrOptions] if draining would leave fewer nodes
 // than replicas.
+//
+// [the ring format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/ring-format.md
 func (t *PartitionTable) Reassign(nodes []Node, drain ...string) (*PartitionTable, []PartitionMove, error) {
 	next, sorted, err := newPartitionTable(nodes, t.partitions, t.replicas, t.seed)
 	if err != nil {

@@ -1,6 +1,28 @@
 // Package membership lets a group of processes agree, without a coordinator, on a
 // weighted consistent hash ring and on which members are alive.
 //
+// Most programs need only these calls, and the handling of their errors:
+//
+//	node, err := membership.Start(ctx, membership.Config{
+//		ID: "ams-1", Addr: "10.0.0.7:7022", Join: []string{"10.0.0.7:7022", "10.0.0.8:7022"},
+//		Cookie: cookie, // from transport.NewCookie, and the same on all nodes
+//		Logger: slog.Default(),
+//	})
+//	defer node.Close()
+//	_, err = genserver.Start(node.Kernel(), "greeter", initGreeter)
+//	err = node.WaitConverged(ctx) // until it has joined, the node owns every key
+//
+//	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
+//	reply, err := membership.CallKey[string](ctx, node, call)
+//
+// To send a one-way message to the owner of a key, address its server as "name@node":
+//
+//	err = node.CheckRouting() // fails if the result of Owner must not be used
+//	err = genserver.Cast(ctx, node.Kernel(), "greeter@"+node.Owner("user:42"), "hello", "Ada")
+//
+// Package [genserver] shows how to write a server. To keep a durable state for each key, start
+// with [github.com/clusterluck/clusterluck/membership/entity] instead.
+//
 // [Start] runs a node. The node joins a cluster through the seed addresses in
 // Config.Join, or when you call [Cluster.Meet]. [Cluster.Owner] returns the member that
 // owns a key, and [CallKey] calls a server on that member, with failover. Nodes
@@ -59,6 +81,12 @@
 //
 // Package clustertest runs a whole cluster inside a test, and injects crashes,
 // partitions and message loss.
+//
+// # Methods for other packages
+//
+// Packages entity and service publish their state through [Cluster.RegisterEntityHost] and the
+// methods whose names begin with Report, such as [Cluster.ReportRegistry]. Applications do not
+// call them.
 //
 // [the page on membership]: https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/membership.md
 package membership

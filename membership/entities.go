@@ -50,8 +50,9 @@ type EntityStats struct {
 	// Commits is the number of updates that were committed.
 	Commits uint64 `json:"commits,omitempty"`
 
-	// Calls is the number of calls, messages, alarms and timers that reached a handler. This field
-	// and the next three lag by up to a second. A host of an older release reports zero for them.
+	// Calls is the number of calls, messages, alarms and timers that reached a handler. Calls,
+	// Busy, Waiting and Slowest lag by up to a second. A host of an older release reports zero for
+	// them.
 	Calls uint64 `json:"calls,omitempty"`
 	// Busy is the total time spent in handlers. Fast handlers are sampled.
 	Busy time.Duration `json:"busy_ns,omitempty"`
@@ -73,7 +74,7 @@ type EntityStats struct {
 
 	// StoreFault is the reason why the host cannot use its store, or empty if it can: the store has
 	// failed its probes for a second, or is not that of the other hosts. A host of an older release
-	// reports zero for this field and the next four.
+	// reports zero for StoreFault, StoreErrors, Withdrawn, StoreClockOffset and BacklogUnknown.
 	StoreFault string `json:"store_fault,omitempty"`
 	// StoreErrors is the number of operations on the store that failed, not counting conflicts.
 	StoreErrors uint64 `json:"store_errors,omitempty"`
@@ -83,13 +84,13 @@ type EntityStats struct {
 	// StoreClockOffset is the time by which the store's clock is ahead of the host's, and is negative
 	// if it is behind. It is zero below a second, and for a kind without handlers.
 	StoreClockOffset time.Duration `json:"store_clock_offset_ns,omitempty"`
-	// BacklogUnknown reports whether the host has no current measurement of the store's queue. The
-	// next five fields are then zero.
+	// BacklogUnknown reports whether the host has no current measurement of the store's queue.
+	// Messages, OldestMessage, LateAlarms, OldestAlarm and Parked are then zero.
 	BacklogUnknown bool `json:"backlog_unknown,omitempty"`
 
-	// Messages is the number of undelivered messages. In store mode, this field and the
-	// next four describe the whole kind, so every host reports the same values. For a kind
-	// without a host, see [Cluster.Unhosted].
+	// Messages is the number of undelivered messages. In store mode, Messages,
+	// OldestMessage, LateAlarms, OldestAlarm and Parked describe the whole kind, so every
+	// host reports the same values. For a kind without a host, see [Cluster.Unhosted].
 	Messages int `json:"messages,omitempty"`
 	// OldestMessage is the time by which the most overdue message is late. Like OldestAlarm, it counts from the
 	// creation of a row that has failed, and otherwise from its due time. It omits the wait for an
@@ -99,8 +100,8 @@ type EntityStats struct {
 	LateAlarms int `json:"late_alarms,omitempty"`
 	// OldestAlarm is the time by which the most overdue alarm is late.
 	OldestAlarm time.Duration `json:"oldest_alarm_ns,omitempty"`
-	// Parked is the number of messages and alarms that run again only after an operator's retry. The
-	// previous four fields omit them.
+	// Parked is the number of messages and alarms that run again only after an operator's retry.
+	// Messages, OldestMessage, LateAlarms and OldestAlarm omit them.
 	Parked int `json:"parked,omitempty"`
 
 	// Undeliverable is the number of messages, up to 1,024, that this host has recently failed to deliver

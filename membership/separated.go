@@ -31,6 +31,8 @@ func (r *registry) has(id string) bool {
 }
 
 // ReportReplicas is like [Cluster.ReportRegistry] for replicas that should all be reachable.
+//
+// Deprecated: Use [Cluster.ReportRegistry], with nil for noNetwork.
 func (c *Cluster) ReportReplicas(replicas []Replica) { c.ReportRegistry(replicas, nil) }
 
 // ReportRegistry replaces the list of registered replicas, in the background. noNetwork holds the IDs

@@ -104,7 +104,7 @@ func TestCollectorReportsBrokenPaths(t *testing.T) {
 		scrape(t, observe.NewCollector(c.Node("n1"))).check(t, samples{"connections_relayed{}": 1, "members_unreachable{}": 1})
 		scrape(t, observe.NewCollector(c.Node("n3"))).check(t, samples{"connections_relayed{}": 0, "relaying_connections{}": 1})
 
-		c.Node("n1").ReportReplicas([]membership.Replica{{ID: "running", Unreachable: true}, {ID: "dead"}})
+		c.Node("n1").ReportRegistry([]membership.Replica{{ID: "running", Unreachable: true}, {ID: "dead"}}, nil)
 		synctest.Wait()
 		scrape(t, observe.NewCollector(c.Node("n1"))).check(t, samples{"members_unreachable{}": 2})
 	})

@@ -1,5 +1,16 @@
 // Package transport provides authenticated, encrypted RPC between named nodes.
 //
+// Most programs need only these calls, and a server of package genserver on the other node:
+//
+//	k, err := transport.Start(ctx, transport.Config{
+//		ID: "ams-1", Addr: "10.0.0.7:7022",
+//		Cookie: cookie, // from NewCookie, and the same on all nodes
+//		Logger: slog.Default(),
+//	})
+//	defer k.Close()
+//	err = k.Know("fra-1", "10.0.0.8:7022")
+//	reply, err := genserver.Call[string](ctx, k, "greeter@fra-1", "hello", "Ada")
+//
 // A [Kernel] is the local node. It listens on one address, keeps at most one
 // connection to each other node, and dispatches incoming requests to the
 // [Service] registered under the destination name. A request is either a call,

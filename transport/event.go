@@ -24,11 +24,15 @@ import (
 //	Remote    string   // the remote address of the socket
 //	Role      Role     // the lesser of the role proved and the role claimed
 //	App       []byte   // the peer's Config.App; must not be modified
-//	Caps      uint64   // capability bits; see docs/internals/wire-format.md
+//	Caps      uint64   // capability bits
 //	Window    uint32   // the peer's flow-control window, in bytes
 //	Initiator bool     // true if the local node dialed the connection
 //	Version   byte     // the negotiated protocol version
 //	Via       string   // the ID of the relay, as stated by the dialer; empty if direct
+//
+// [The wire format] defines the capability bits.
+//
+// [The wire format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
 type Peer = session.Peer
 
 // A StatusError explains why an authenticated peer was rejected. Config.Admit can

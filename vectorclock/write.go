@@ -149,6 +149,9 @@ func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 // Set overwrites the count and the Updated time of actor's entry. If there is no entry,
 // it creates one with now as the Inserted time. Both times are in Unix microseconds.
 //
+// Set exists for compatibility with the JavaScript library; to record an event, use
+// [Clock.Increment].
+//
 // Set reports whether it decreased the count. In that case c has forgotten events, and
 // can compare as older than clocks that still have them.
 //
@@ -189,7 +192,8 @@ func (c *Clock) insert(i int, actor string, e Entry) error {
 }
 
 // Remove deletes the entry for actor, and reports whether there was one. Unlike
-// [Clock.Trim], it keeps no record of the removal.
+// [Clock.Trim], it keeps no record of the removal, so it moves the clock backward. It
+// exists for compatibility with the JavaScript library.
 func (c *Clock) Remove(actor string) bool {
 	i, ok := c.find(actor)
 	if ok {

@@ -42,8 +42,9 @@ func inboxMethod(name string) entity.Method[letter, struct{}] {
 	return entity.Method[letter, struct{}]{Kind: "inbox", Name: name}
 }
 
-// Three hosts of the last release on schema 1 are migrated, upgraded, rolled back and upgraded again, one at a
-// time. Their queue has running, failing, delayed and parked rows throughout, and one host crashes in each rollout.
+// Three hosts of the last release without the status columns are migrated, upgraded, rolled back and upgraded
+// again, one at a time. Their queue has running, failing, delayed and parked rows throughout, and one host
+// crashes in each rollout.
 func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 	const program = "./integration/stores/testdata/queue"
 	old, current := t.TempDir(), t.TempDir()
@@ -56,7 +57,8 @@ func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 	for _, id := range ids {
 		p.start(old, id, "-store", server.url())
 	}
-	// One sender keeps the store that it has opened on schema 1, and the other opens its own later.
+	// One sender keeps the store that it has opened before the migration, and the other opens its
+	// own later.
 	stopFirst := p.load(openTx(t, db, pgstore.Config{}))
 	defer stopFirst()
 	p.awaitParked()

@@ -9,6 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
+// A Client is for handlers that Kind.Init registers; most programs use [Method.Call],
+// which needs none.
+//
 // A Client calls the entities of one kind. It is safe for concurrent use, and runs no
 // goroutine between calls.
 type Client struct {
@@ -24,6 +27,9 @@ func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client 
 	return &Client{life: ctx, router: route.NewRouter(c, kind)}
 }
 
+// Call is for handlers that Kind.Init registers; most programs use [Method.Call] or
+// [View.Call].
+//
 // Call sends a request to the entity of key and waits for the reply. It starts the entity
 // at its owner if necessary. A call to an active entity is one [genserver.Call], and has
 // the same rules for errors and for encoding values, but shares no memory with the entity.

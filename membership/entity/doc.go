@@ -1,11 +1,37 @@
 // Package entity runs one server per key at the key's owner, with a state that moves with
 // the key or lives in a database.
 //
-// A [Kind] describes the entities that share a state type and handlers. [Start] makes a
-// node a host of a kind, and any member can then call the entity of a key. An entity starts
-// on its first call and handles its calls one at a time, so its state needs no lock. When it
-// is idle it becomes dormant: its server stops, and the next call starts it again with the
-// same state. Call [Host.Drain] before a node closes or leaves.
+// Most programs need only these calls. They keep a durable counter for each key in the
+// database db, an *sql.DB:
+//
+//	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+//	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+//		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+//			*tx.State += n
+//			return *tx.State, nil
+//		}),
+//	}}
+//
+//	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+//		return pgstore.NewTx(ctx, db, pgstore.Config{}) // or sqlitestore.New, or mysqlstore.New
+//	})
+//	app, err := service.Start(ctx, store, service.Config{
+//		Kinds: []service.Kind{service.HostWithStore(counters, store)},
+//	})
+//	if err != nil {
+//		return err
+//	}
+//	defer app.Close()
+//
+//	total, err := add.Call(ctx, app.Node(), "user:42", 1)
+//
+// The processes that do so on one database form a cluster, and divide the keys; see
+// [github.com/clusterluck/clusterluck/membership/service].
+//
+// A [Kind] describes the entities that share a state type and handlers. A node that starts a
+// kind is a host of it, and any member can call the entity of a key. An entity starts on its
+// first call and handles its calls one at a time, so its state needs no lock. When it is idle
+// it becomes dormant: its server stops, and the next call starts it again with the same state.
 //
 // Keys are placed by the cluster's ring, reduced to the hosts that are ready and not down,
 // so the owner of an entity can differ from [membership.Cluster.Owner]. A host stops its
@@ -14,13 +40,17 @@
 // # What an application needs
 //
 //   - To define a kind: [Kind], [Method], [View], [Handle], [HandleView], [Alarm] and [Tx].
-//   - To run it: [Start] and [Host], or package service, which also starts and stops the node.
+//   - To run it: package service. Only a program that starts its own node needs [Start] and [Host].
 //   - To make it durable: a store from package sqlitestore, pgstore or mysqlstore.
 //   - To reach it: [Method.Call], [View.Call], and [Method.Enqueue] with an [Enqueuer].
+//   - To apply a repeated request once: [Method.CallWithID].
+//   - To run a long job in steps that each commit their progress: an [Alarm] and [Tx.Continue].
 //   - To operate it: [Admin], [StoreAdmin] and [CopyStore].
 //   - To test it: package entitytest.
 //
-// The types in the last section, "Writing a store", matter only to the author of a store.
+// The functions [Call], [Update], [Read] and [Peek] belong to a lower-level style; see
+// "Handlers with Init". The types in the last section, "Writing a store", matter only to
+// the author of a store.
 //
 // # Methods
 //
@@ -31,11 +61,12 @@
 //
 // # Store mode
 //
-// With Kind.Store, no reply leaves before the state that it observed is durable. Calls are
-// then linearizable per key under any crash, pause or partition, without assumptions about
-// clocks. Two hosts can still run a key at the same time, also briefly during a planned change,
-// but the store accepts the writes of only one. A successful method call commits exactly once,
-// and so do alarms and messages. Calls that queue for one key share a commit.
+// With Kind.Store, which service.HostWithStore sets, no reply leaves before the state that it
+// observed is durable. Calls are then linearizable per key under any crash, pause or partition,
+// without assumptions about clocks. Two hosts can still run a key at the same time, also
+// briefly during a planned change, but the store accepts the writes of only one. A successful
+// method call commits exactly once, and so do alarms and messages. Calls that queue for one key
+// share a commit.
 //
 // A rolling update can add a Store to a kind in memory mode. It loses nothing if the store
 // starts empty, every host drains before it stops, and one host with the store keeps running
@@ -96,8 +127,9 @@
 // # Singletons
 //
 // A key in Kind.Pinned with an alarm or a timer is a cluster singleton. In a partition each
-// side runs one, so a leader that must be exclusive needs store mode and a fencing token: a
-// counter in a state that is never deleted, or [Entity.Fence].
+// side runs one, so a leader that must be exclusive needs store mode and a fencing token. A
+// plain counter in the state is not a safe token, because a restore from a backup takes it
+// back. Use [Entity.Fence], or follow [the guide to locks].
 //
 // # Interceptors
 //
@@ -129,4 +161,5 @@
 // Package storetest has the conformance suites, and [Write a store] has the steps.
 //
 // [Write a store]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/write-a-store.md
+// [the guide to locks]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-locks.md
 package entity

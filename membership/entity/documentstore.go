@@ -29,7 +29,8 @@ type DocumentStore interface {
 	ScanDocuments(ctx context.Context, kind, cursor string, limit int) (page []Document, next string, err error)
 }
 
-// A Document is a key with its stored document.
+// A Document is for authors of stores; an application sets Kind.Document. It is a key
+// with its stored document.
 type Document struct {
 	// Key is the entity's key.
 	Key string

@@ -83,8 +83,11 @@ type Execer interface {
 //
 //	err = welcome.Enqueue(ctx, store.InTx(tx), user, Welcome{Plan: "pro"})
 //
-// The message is delivered like that of [Method.Send]. It waits for a poll, half a second at most, unless
-// a host of the kind in this process has the same store; see [Host.Wake].
+// The message is delivered like that of [Method.Send]. It waits for a poll, unless a host of the kind in
+// this process has the same store; see [Host.Wake]. A poll normally finds it within 0.6 seconds of the
+// commit. That can take up to 10 seconds if the transaction stays open for more than a second after
+// Enqueue, and the queue is slow to read.
+//
 // An invalid message fails before any statement runs, so the transaction stays usable. After any other
 // error, roll it back. Without a transaction, the message may have been added despite such an error.
 //

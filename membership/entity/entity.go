@@ -14,7 +14,9 @@ import (
 // timerEvent is the event of an entity's timer messages.
 const timerEvent = "$timer"
 
-// An Entity is one activation of a key. Use it only from Kind.Init and from the entity's
+// An Entity is for handlers that Kind.Init registers; most programs use [Tx].
+//
+// It is one activation of a key. Use it only from Kind.Init and from the entity's
 // handlers and timer functions, which run one at a time.
 type Entity[S any] struct {
 	instance *instance[S]
@@ -39,6 +41,11 @@ func (e *Entity[S]) Delete() { e.deleted = true }
 // The error wraps [ErrConflict] if another host has written the key, and [ErrNoStore] in
 // memory mode. After a failed write, the running update fails too. In Init, Fence can be
 // called again.
+//
+// A restore from a backup takes the versions back, so raise them as [the guide to
+// restores] describes.
+//
+// [the guide to restores]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/back-up-and-restore.md#restore
 func (e *Entity[S]) Fence(ctx context.Context) (token uint64, err error) {
 	return e.instance.activation.Fence(ctx)
 }
@@ -84,6 +91,8 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, h *act
 	return err
 }
 
+// Update is for handlers that Kind.Init registers; most programs use [Handle].
+//
 // Update registers fn as the handler of an event that may change the state. The update is
 // atomic: if fn returns an error or panics, or the new state cannot be saved, the state is
 // rolled back. Each update encodes the state, so its cost grows with the state's size.
@@ -102,12 +111,16 @@ func Update[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context
 	register(e, event, actor.Update, fn)
 }
 
+// Read is for handlers that Kind.Init registers; most programs use [HandleView].
+//
 // Read registers fn as the handler of an event that must not change the state. In store
 // mode it loads the state first, and so observes every acknowledged update.
 func Read[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
 	register(e, event, actor.Read, fn)
 }
 
+// Peek is for handlers that Kind.Init registers; most programs use [HandleView].
+//
 // Peek is like [Read], but in store mode it uses the cached state, which may lack the last 2
 // seconds of another host's updates, and more while the store fails. In memory mode the two
 // are the same.

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
-	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -30,17 +30,20 @@ func ExampleMethod() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(accounts, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, accounts); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
 	for _, amount := range []int{100, -150, -30} {
-		balance, err := book.Call(ctx, node, "account:1", amount)
+		balance, err := book.Call(ctx, app.Node(), "account:1", amount)
 		if errors.Is(err, errOverdrawn) {
 			fmt.Println("refused")
 			continue
@@ -51,6 +54,75 @@ func ExampleMethod() {
 	// 100 <nil>
 	// refused
 	// 70 <nil>
+}
+
+// A request that a client repeats takes effect once, and gets the same reply.
+func ExampleMethod_CallWithID() {
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n
+			return *tx.State, nil
+		}),
+	}}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(counters, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer app.Close()
+
+	// The IDs come from the client, as in the HTTP header Idempotency-Key.
+	for _, id := range []string{"first", "first", "second"} {
+		fmt.Println(add.CallWithID(ctx, app.Node(), "user:42", id, 10))
+	}
+	// Output:
+	// 10 <nil>
+	// 10 <nil>
+	// 20 <nil>
+}
+
+// Enqueue needs only the store, so the message can wait there until a host starts.
+func ExampleMethod_Enqueue() {
+	sent := make(chan string, 1)
+	send := entity.Method[string, struct{}]{Kind: "mail", Name: "send"}
+	mail := entity.Kind[struct{}]{Name: "mail", Handlers: []entity.Handler[struct{}]{
+		entity.Handle(send, func(_ context.Context, tx *entity.Tx[struct{}], text string) (struct{}, error) {
+			sent <- text + ", " + tx.Key() // an effect outside tx must tolerate a repeated run
+			return struct{}{}, nil
+		}),
+	}}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	// With an SQL database, get the queue from the method Enqueuer of your service.Store.
+	// Pass queue.InTx(tx) to commit the message together with your own rows.
+	queue := storetest.NewMemory()
+	if err := send.Enqueue(ctx, queue, "user:42", "welcome"); err != nil {
+		log.Fatal(err)
+	}
+
+	store := service.NewStore(func(context.Context) (entity.Store, error) { return queue, nil })
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(mail, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer app.Close()
+
+	fmt.Println(<-sent)
+	// Output: welcome, user:42
 }
 
 // A view reads the state. A key that was never written has the zero state.
@@ -69,20 +141,23 @@ func ExampleView() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(carts, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, carts); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
-	if _, err := add.Call(ctx, node, "user:1", "tea"); err != nil {
+	if _, err := add.Call(ctx, app.Node(), "user:1", "tea"); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(items.Call(ctx, node, "user:1", struct{}{}))
-	fmt.Println(items.Call(ctx, node, "user:2", struct{}{}))
+	fmt.Println(items.Call(ctx, app.Node(), "user:1", struct{}{}))
+	fmt.Println(items.Call(ctx, app.Node(), "user:2", struct{}{}))
 	// Output:
 	// [tea] <nil>
 	// [] <nil>
@@ -102,21 +177,24 @@ func ExampleView_Watch() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(games, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, games); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
-	for total, err := range points.Watch(ctx, node, "final", struct{}{}) {
+	for total, err := range points.Watch(ctx, app.Node(), "final", struct{}{}) {
 		fmt.Println(total, err)
 		if err != nil || total >= 6 {
 			break
 		}
-		if _, err := score.Call(ctx, node, "final", 3); err != nil {
+		if _, err := score.Call(ctx, app.Node(), "final", 3); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -135,7 +213,7 @@ func ExampleMethod_Send() {
 	transfer := entity.Method[Transfer, struct{}]{Kind: "account", Name: "transfer"}
 	credit := entity.Method[int, struct{}]{Kind: "account", Name: "credit"}
 	balance := entity.View[struct{}, int]{Kind: "account", Name: "balance"}
-	accounts := entity.Kind[int]{Name: "account", Store: storetest.NewMemory(), Handlers: []entity.Handler[int]{
+	accounts := entity.Kind[int]{Name: "account", Handlers: []entity.Handler[int]{
 		entity.Handle(transfer, func(_ context.Context, tx *entity.Tx[int], t Transfer) (struct{}, error) {
 			*tx.State -= t.Amount
 			credit.Send(tx, t.To, t.Amount)
@@ -150,19 +228,22 @@ func ExampleMethod_Send() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(accounts, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, accounts); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
-	if _, err := transfer.Call(ctx, node, "bank", Transfer{To: "shop", Amount: 25}); err != nil {
+	if _, err := transfer.Call(ctx, app.Node(), "bank", Transfer{To: "shop", Amount: 25}); err != nil {
 		log.Fatal(err)
 	}
-	for n, err := range balance.Watch(ctx, node, "shop", struct{}{}) { // the message arrives later
+	for n, err := range balance.Watch(ctx, app.Node(), "shop", struct{}{}) { // the message arrives later
 		if err != nil || n > 0 {
 			fmt.Println(n, err)
 			break
@@ -191,20 +272,79 @@ func ExampleAlarm() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(sessions, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, sessions); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
-	if _, err := extend.Call(ctx, node, "session:1", 10*time.Millisecond); err != nil {
+	if _, err := extend.Call(ctx, app.Node(), "session:1", 10*time.Millisecond); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(<-ended, "has ended")
 	// Output: session:1 has ended
+}
+
+// A long job runs as an alarm, in steps. Each step commits, so readers see the job's progress,
+// and after a crash the job resumes from there.
+func ExampleTx_Continue() {
+	type Report struct {
+		Due         time.Time // zero unless the job is running
+		Done, Pages int
+	}
+	begin := entity.Method[int, struct{}]{Kind: "report", Name: "begin"}
+	percent := entity.View[struct{}, int]{Kind: "report", Name: "percent"}
+	reports := entity.Kind[Report]{Name: "report", Handlers: []entity.Handler[Report]{
+		entity.Handle(begin, func(_ context.Context, tx *entity.Tx[Report], pages int) (struct{}, error) {
+			*tx.State = Report{Due: time.Now(), Pages: pages}
+			return struct{}{}, nil
+		}),
+		entity.Alarm(func(r *Report) time.Time { return r.Due },
+			func(_ context.Context, tx *entity.Tx[Report]) error {
+				r := tx.State
+				r.Done++ // after the work on one page
+				if r.Done < r.Pages {
+					tx.Continue()
+				} else {
+					r.Due = time.Time{}
+				}
+				return nil
+			}),
+		entity.HandleView(percent, func(_ context.Context, r *Report, _ struct{}) (int, error) {
+			return 100 * r.Done / max(r.Pages, 1), nil
+		}),
+	}}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(reports, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer app.Close()
+
+	if _, err := begin.Call(ctx, app.Node(), "sales", 4); err != nil {
+		log.Fatal(err)
+	}
+	for n, err := range percent.Watch(ctx, app.Node(), "sales", struct{}{}) {
+		if err != nil || n == 100 {
+			fmt.Println(n, err)
+			break
+		}
+	}
+	// Output: 100 <nil>
 }
 
 // A scan lists the states without activating their entities.
@@ -219,21 +359,24 @@ func ExampleKind_Scan() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(games, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, games); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
 
 	for key, n := range map[string]int{"first": 2, "second": 5} {
-		if _, err := score.Call(ctx, node, key, n); err != nil {
+		if _, err := score.Call(ctx, app.Node(), key, n); err != nil {
 			log.Fatal(err)
 		}
 	}
-	for item, err := range games.Scan(ctx, node) {
+	for item, err := range games.Scan(ctx, app.Node()) {
 		fmt.Println(item.Key, item.State, err)
 	}
 	// Unordered output:

@@ -9,11 +9,45 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A counter keeps its value when its host drains and closes.
+// Each key has a counter of its own, which commits to the store before a call returns.
 func Example() {
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n
+			return *tx.State, nil
+		}),
+	}}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(counters, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer app.Close()
+
+	fmt.Println(add.Call(ctx, app.Node(), "user:42", 1))
+	fmt.Println(add.Call(ctx, app.Node(), "user:42", 1))
+	fmt.Println(add.Call(ctx, app.Node(), "user:7", 1))
+	// Output:
+	// 1 <nil>
+	// 2 <nil>
+	// 1 <nil>
+}
+
+// Without a store, a counter keeps its value only if its host drains before it closes.
+func ExampleHost_Drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	add := entity.Method[int, int]{Kind: "counter", Name: "add"}

@@ -35,7 +35,7 @@ func withSeparatedKind(t *testing.T, k entity.Kind[account], test func(*testing.
 			replicas = append(replicas, membership.Replica{ID: node.ID(), Addr: node.Addr(), Kinds: []string{"account"}, Unreachable: true})
 		}
 		for _, node := range b.Nodes() {
-			node.ReportReplicas(replicas)
+			node.ReportRegistry(replicas, nil)
 			synctest.Wait()
 			b.start(node)
 		}

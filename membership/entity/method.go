@@ -73,12 +73,12 @@ func (m Method[Req, Rep]) CallWithID(ctx context.Context, node *membership.Clust
 // The message carries the trace of the sender's context; see [genserver.WithTrace].
 // Before a state keeps a key for a later message, validate it with [CheckKey].
 //
-// In store mode the message commits with the sender's state, and takes effect exactly once.
-// Both kinds must use the same store: tx fails if the receiving kind's hosts have another, or none.
-// If it has no host, the message waits for one that has the store. A message whose handler fails
-// is repeated until it succeeds, with a backoff of up to an hour. In memory mode the backoff is
-// up to 30 seconds, and a crash or a long partition can lose the message, but it never takes
-// effect twice.
+// In store mode the message commits with the sender's state, and takes effect exactly once. Both
+// kinds must use the same store: tx fails if the receiving kind's hosts have another, or none. If
+// it has no host, the message waits for one that has the store. A message whose handler fails is
+// repeated with a backoff of up to an hour, until it succeeds or is parked; see Kind.MaxAttempts.
+// In memory mode the backoff is up to 30 seconds, and a crash or a long partition can lose the
+// message, but it never takes effect twice.
 func (m Method[Req, Rep]) Send(tx Sender, key string, req Req) {
 	m.SendAt(tx, key, req, time.Time{})
 }

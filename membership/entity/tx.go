@@ -35,13 +35,17 @@ func (tx *Tx[S]) Key() string { return tx.t.key }
 // Node returns the node that runs the handler, for use with [View.Call].
 func (tx *Tx[S]) Node() *membership.Cluster { return tx.t.cluster }
 
-// ID returns 32 hexadecimal digits that identify the call, the message or the due alarm. All
-// of its runs get the same ID, so it can be the idempotency key of an external effect. Prefer a key from the
-// business, such as an invoice number: work that runs again after a restore keeps its ID, but with the exceptions
-// that docs/how-to/back-up-and-restore.md lists.
+// ID returns 32 hexadecimal digits that identify the call, the message or the due alarm. All of its runs get
+// the same ID, so it can be the idempotency key of an external effect.
+//
+// Work that runs again after a restore keeps its ID, but with [some exceptions]. So prefer a key that names the
+// effect, such as the customer and the billing month. Do not number effects with a counter in a state: a
+// restore takes it back, and another effect then gets a used number.
 //
 // Each occurrence of an alarm has its own ID, even if an earlier one was due at the same time. An
 // occurrence lasts until its run commits, or its time changes.
+//
+// [some exceptions]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/back-up-and-restore.md#repeated-work
 func (tx *Tx[S]) ID() string {
 	t := &tx.t
 	switch {

@@ -145,7 +145,8 @@ type QueueChange struct {
 	Mark int
 }
 
-// A Record is the stored form of one key.
+// A Record is for authors of stores; an application uses Tx.State. It is the stored form
+// of one key.
 type Record struct {
 	// State is the encoded state. It is empty for a deleted key.
 	State []byte
@@ -159,7 +160,8 @@ type Record struct {
 	Version uint64
 }
 
-// A Commit is one transaction on a key of a [TxStore].
+// A Commit is for authors of stores; an application uses [Tx]. It is one transaction on a
+// key of a [TxStore].
 type Commit struct {
 	// Kind and Key identify the record.
 	Kind, Key string
@@ -201,8 +203,9 @@ type Commit struct {
 	attachment
 }
 
-// A Message is a row in the queue of a [TxStore]: a call of a method that has not
-// yet committed, or a key's alarm.
+// A Message is for authors of stores; an application calls [Method.Send] or
+// [Method.Enqueue]. It is a row in the queue of a [TxStore]: a call of a method that has
+// not yet committed, or a key's alarm.
 type Message struct {
 	// ID identifies the row among those of all kinds. The sender of a message
 	// chooses 32 lowercase hexadecimal digits. The store derives the ID of an alarm

@@ -17,10 +17,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Kind starts the host of one kind of entity on a node. [Host] returns one.
+// A Kind starts the host of one kind of entity on a node. [HostWithStore] and [Host]
+// return one.
 type Kind func(ctx context.Context, node *membership.Cluster) (*entity.Host, error)
 
-// Host returns the [Kind] that calls [entity.Start] with k.
+// Host returns the [Kind] that calls [entity.Start] with k. It suits a kind in memory
+// mode, or one whose Store is already set. It does not give k the store that is passed to
+// [Start]; for that, use [HostWithStore].
 func Host[S any](k entity.Kind[S]) Kind {
 	return func(ctx context.Context, node *membership.Cluster) (*entity.Host, error) {
 		return entity.Start(ctx, node, k)

@@ -1,15 +1,23 @@
 // Package service runs a node and its entities with one call, and shuts them down in the order
 // that loses no request and no state.
 //
-// [Start] runs them inside your own server. The processes that share a database form a cluster:
+// Most programs need only [Start], which runs them inside your own server. The processes that
+// share a database form a cluster. Here db is an *sql.DB, carts is an [entity.Kind], and add is
+// one of its methods:
 //
+//	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+//		return pgstore.NewTx(ctx, db, pgstore.Config{}) // or sqlitestore.New, or mysqlstore.New
+//	})
 //	app, err := service.Start(ctx, store, service.Config{Kinds: []service.Kind{
 //		service.HostWithStore(carts, store),
 //	}})
 //	if err != nil {
 //		return err
 //	}
-//	defer app.Close()
+//	defer app.Close() // after your server has stopped
+//
+//	mux.Handle("/cluster/", app) // the probes, the metrics and the live page
+//	n, err := add.Call(ctx, app.Node(), "user:42", "tea")
 //
 // [Run] also runs the HTTP server, and can form a cluster without a database:
 //

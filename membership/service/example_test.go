@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -12,6 +13,42 @@ import (
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
+
+// A replica continues from the states that an earlier one has committed to the same store.
+func ExampleStart() {
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n
+			return *tx.State, nil
+		}),
+	}}
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for range 2 {
+		app, err := service.Start(ctx, store, service.Config{
+			Kinds: []service.Kind{service.HostWithStore(counters, store)},
+			Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+
+		// A real service runs its HTTP server here, and stops that before it closes the app.
+		fmt.Println(add.Call(ctx, app.Node(), "user:42", 1))
+
+		if err := app.Close(); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// 1 <nil>
+	// 2 <nil>
+}
 
 // This service hosts a kind, handles one call, and shuts down. A real one takes its settings from
 // [service.FromEnv], and its context from [os/signal.NotifyContext].

@@ -1,6 +1,21 @@
 // Package genserver implements named servers in the style of Erlang's gen_server. The
 // same API reaches a server in this process or on another node.
 //
+// Most programs need only these calls. Here k is the local node: the result of
+// [transport.Start], or of the method Kernel of a cluster's member.
+//
+//	server, err := genserver.Start(k, "counter", func(_ context.Context, s *genserver.Server) error {
+//		total := 0
+//		genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, n int) (int, error) {
+//			total += n
+//			return total, nil
+//		})
+//		return nil
+//	})
+//	total, err := genserver.Call[int](ctx, k, "counter", "add", 1) // on this node
+//	err = genserver.Cast(ctx, k, "counter@fra-1", "add", 1)        // one-way, to the node fra-1
+//	err = server.Stop(ctx)
+//
 // A [Server] is an actor that owns some state. The init function passed to [Start]
 // creates the state and registers a handler for each event name with [Handle]. Handlers
 // run one at a time, so the state needs no lock. [Call] sends a request and waits for
@@ -147,6 +162,12 @@
 // single-node test. Set EncodeLocal to encode local messages as if they crossed the
 // network. Package transporttest connects several nodes in memory. Package clustertest,
 // in the membership module, runs whole clusters and injects faults.
+//
+// # Functions for other packages
+//
+// [Intercept], [Intercepts], [IsWaiting], [OnBehalfOf], [WithDetached] and [WithLongPoll] serve
+// packages that route or retry calls for their callers, as package entity does. Applications
+// do not need them.
 //
 // [the wire format]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
 // [the guide to changing their types]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/change-entity-types.md

@@ -26,6 +26,8 @@ func Label(name string) string {
 // WithDetached returns a copy of ctx for calls that are made on behalf of an originator which does not
 // wait for them, as when a queue is worked off. The outgoing interceptors see that in
 // [transport.RequestInfo], so that a tracer can start a new trace. The mark does not reach the handler.
+//
+// WithDetached is unrelated to [Detach], which a handler uses for the goroutines that it starts.
 func WithDetached(ctx context.Context) context.Context {
 	return context.WithValue(ctx, detachedKey{}, true)
 }

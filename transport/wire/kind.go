@@ -41,8 +41,10 @@ func (k Kind) Known() bool {
 	return k >= KindCall && k <= KindDropped || k == KindBlocked || k == KindRelease
 }
 
-// String returns the name of the kind as in docs/internals/wire-format.md, such as "CALL",
-// or "kind N" if it is unknown.
+// String returns the name of the kind as in [the specification], such as "CALL", or "kind
+// N" if it is unknown.
+//
+// [the specification]: https://github.com/clusterluck/clusterluck/blob/main/docs/internals/wire-format.md
 func (k Kind) String() string {
 	switch k {
 	case KindCall:

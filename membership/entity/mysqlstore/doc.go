@@ -7,7 +7,11 @@
 //	db, err := sql.Open("mysql", "app:secret@tcp(db:3306)/shop?interpolateParams=true")
 //	...
 //	db.SetMaxIdleConns(16) // Config.MaxConns for each shard, or connections are reopened under load
-//	store, err := mysqlstore.New(ctx, db, mysqlstore.Config{})
+//	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+//		return mysqlstore.New(ctx, db, mysqlstore.Config{})
+//	})
+//
+// Pass store to [github.com/clusterluck/clusterluck/membership/service.Start].
 //
 // The writes that arrive while a transaction is in flight share the next one, and its fsync. Concurrent
 // reads share a statement too. On Vitess each shard has its own batches, and a commit uses a second shard

@@ -7,7 +7,11 @@
 //	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
 //	...
 //	db.SetMaxIdleConns(16) // Config.MaxConns, or connections are reopened under load
-//	store, err := pgstore.NewTx(ctx, db, pgstore.Config{})
+//	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+//		return pgstore.NewTx(ctx, db, pgstore.Config{})
+//	})
+//
+// Pass store to [github.com/clusterluck/clusterluck/membership/service.Start].
 //
 // A lone read or write is one statement. The writes that arrive while a statement is in
 // flight share the next one, and its fsync. Concurrent reads share a statement too.

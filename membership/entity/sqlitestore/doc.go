@@ -6,7 +6,11 @@
 //
 //	db, err := sql.Open("sqlite", "entities.db")
 //	...
-//	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{})
+//	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+//		return sqlitestore.New(ctx, db, sqlitestore.Config{})
+//	})
+//
+// Pass store to [github.com/clusterluck/clusterluck/membership/service.Start].
 //
 // Every host of a kind must open the same file, on a local file system. Hosts on
 // several machines need package pgstore, which has the same semantics.

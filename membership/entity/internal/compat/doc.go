@@ -1,6 +1,6 @@
-// Package compat holds the code that only wrappers, the stores of other modules, and databases on schema 1 need.
-// To understand a host on one of this module's stores with a current schema, skip it. Package entity connects it to
-// the other parts, none of which imports it.
+// Package compat holds the code that only wrappers, the stores of other modules, and databases without the
+// status columns need. To understand a host on one of this module's stores with a current schema, skip it.
+// Package entity connects it to the other parts, none of which imports it.
 //
 // [OpenQueue] gives a queue its compatibility adapter:
 //

@@ -19,8 +19,9 @@ const (
 	errorsPerRecord = 256
 )
 
-// An ErrorLog keeps the last errors of parked rows, for which schema 1 has no column. It is safe for
-// concurrent use. After an error, a change may have been applied in part, and can be repeated.
+// An ErrorLog keeps the last errors of parked rows for a queue without the status columns. It is
+// safe for concurrent use. After an error, a change may have been applied in part, and can be
+// repeated.
 type ErrorLog struct {
 	Records store.Backend // of store.OwnKind
 	Client  *store.Client // whose fence applies

@@ -2,9 +2,10 @@ package store
 
 import "time"
 
-// This file alone knows the marks by which schema 1 holds a status. A mark is the microseconds past the
-// second of a row's Due; see entity.QueueChange. Any other change of Due erases it, as when an operator
-// retries the row. Hosts write marks on schema 2 too, because hosts of earlier releases may share the queue.
+// This file alone knows the marks by which a queue without the status columns holds a status. A mark is the
+// microseconds past the second of a row's Due; see entity.QueueChange. Any other change of Due erases it, as
+// when an operator retries the row. Hosts write marks in a queue with those columns too, because hosts of
+// earlier releases may share the queue.
 
 // The marks are part of the stored format.
 const (

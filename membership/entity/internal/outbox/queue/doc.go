@@ -1,8 +1,8 @@
 // Package queue finds and changes the rows of one kind for its scheduler, whatever the store can do.
 //
-// A store of this module on schema 2 is read by position, in native.go and survey.go. For any other, the [Queue]
-// calls the [Adapter] that it was given. A ring with the layout of the JavaScript library has no positions, so its
-// rows are found by the adapter, and changed natively.
+// A store of this module with the status columns is read by position, in native.go and survey.go. For any
+// other, the [Queue] calls the [Adapter] that it was given. A ring with the layout of the JavaScript library
+// has no positions, so its rows are found by the adapter, and changed natively.
 //
 // While a kind is idle, the node's [Poller] watches it together with the other kinds.
 //
