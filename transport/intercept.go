@@ -35,7 +35,7 @@ type Interceptor struct {
 	// panics.
 	//
 	// The done function may run in any goroutine, including the kernel's. It must not
-	// block, make requests or stop the server. A panic in it is recovered and reported
+	// block, make requests or stop the server. A panic in it is recovered, logged and reported
 	// to the server's Observe callback.
 	Incoming InterceptFunc
 }

@@ -223,8 +223,18 @@ func do(ctx context.Context, k Kernel, m Message) (answer, error) {
 // contextError converts the cause of a done context to an error that matches [transport.ErrTimeout] or
 // [transport.ErrCanceled].
 func contextError(ctx context.Context) error {
+	ended := transport.ErrCanceled
+	if ctx.Err() == context.DeadlineExceeded {
+		ended = transport.ErrTimeout
+	}
 	cause := context.Cause(ctx)
 	switch {
+	case cause == ctx.Err():
+		return ended
+	case errors.As(cause, new(interface{ NotDelivered() bool })), transport.NotDelivered(cause):
+		// An errgroup cancels with the error of another request. If that were wrapped, this request
+		// would seem undelivered too, and a retry could run it twice.
+		return fmt.Errorf("%w: %v", ended, cause)
 	case errors.Is(cause, transport.ErrTimeout), errors.Is(cause, transport.ErrCanceled):
 		return cause
 	case errors.Is(cause, context.DeadlineExceeded):
@@ -232,7 +242,7 @@ func contextError(ctx context.Context) error {
 	case errors.Is(cause, context.Canceled):
 		return transport.ErrCanceled
 	}
-	return fmt.Errorf("%w: %w", transport.ErrCanceled, cause)
+	return fmt.Errorf("%w: %w", ended, cause)
 }
 
 // A localCall is the caller's side of a call to a server of this node.

@@ -190,3 +190,35 @@ func TestErrorsThatPanicFailTheCall(t *testing.T) {
 		})
 	}
 }
+
+// An errgroup cancels its context with the error of the request that fails first.
+func TestCauseOfACancellationDoesNotMakeACallUndelivered(t *testing.T) {
+	everywhere(t, func(p *place) {
+		_, sibling := call[int](p, "missing", "put", 1)
+		for _, cause := range []error{sibling, transport.ErrOverload} {
+			s := p.start("", recorder(new(log[int]), nil))
+			ctx, cancel := context.WithCancelCause(p.t.Context())
+			time.AfterFunc(time.Second, func() { cancel(cause) })
+			_, err := genserver.Call[bool](ctx, p.here, p.ref(s.Name()), "hold", nil)
+			want(p.t, err, transport.ErrCanceled)
+			if transport.NotDelivered(err) || errors.Is(err, transport.ErrNoServer) {
+				p.t.Errorf("a call whose handler is running looks undelivered: %v", err)
+			}
+		}
+	})
+}
+
+func TestDeadlineWithACauseIsATimeout(t *testing.T) {
+	everywhere(t, func(p *place) {
+		p.start("box", recorder(new(log[int]), nil))
+		cause := errors.New("too slow")
+		ctx, cancel := context.WithTimeoutCause(p.t.Context(), time.Second, cause)
+		defer cancel()
+		<-ctx.Done()
+		_, err := genserver.Call[int](ctx, p.here, p.ref("box"), "put", 1)
+		want(p.t, err, transport.ErrTimeout)
+		want(p.t, err, cause)
+		_, err = p.here.Call(ctx, "b", "box", transport.Message{})
+		want(p.t, err, transport.ErrTimeout)
+	})
+}

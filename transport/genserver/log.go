@@ -23,9 +23,14 @@ func (ep *endpoint) logCrash(crash *CrashError) {
 	failureLogger(ep.k).Error("server crashed", "server", Label(ep.name), "event", crash.Event, "err", crash, "stack", string(crash.Stack))
 }
 
-// reportPanic logs a panic in a callback that does not end the server, and passes it to the observer.
-func (ep *endpoint) reportPanic(message string, value any, stack []byte) {
+// logPanic logs a panic in a callback that does not end the server.
+func (ep *endpoint) logPanic(message string, value any, stack []byte) {
 	failureLogger(ep.k).Error(message, "server", Label(ep.name), "panic", value, "stack", string(stack))
+}
+
+// reportPanic is like logPanic, and also passes the panic to the observer.
+func (ep *endpoint) reportPanic(message string, value any, stack []byte) {
+	ep.logPanic(message, value, stack)
 	ep.observe(Observation{Server: ep.name, Err: &CrashError{Server: ep.name, Value: value, Stack: stack}})
 }
 

@@ -200,3 +200,15 @@ func TestOnlyPanicsReachTheDefaultLogger(t *testing.T) {
 		j.want(w.t, 1, "out of range", "explode")
 	})
 }
+
+// The observer is also called for the crash that its own panic causes.
+func TestPanicInAnObserverCrashesOnlyItsServer(t *testing.T) {
+	withJournal(t, func(p *place, j *journal) {
+		s := p.start("worker", troubled)
+		s.Observe(func(genserver.Observation) { panic("no such label") })
+		want(p.t, cast(p, "worker", "fail", 1), nil)
+		<-s.Done()
+		want(p.t, s.Err(), transport.ErrCrashed)
+		j.want(p.t, 1, "Observe callback panicked", "no such label")
+	})
+}

@@ -114,7 +114,7 @@ func (x *extras) send(k Kernel, value any, err error, buffered bool) error {
 		e := plain(err)
 		call.Fail(e.Code, e.Text, nil)
 	case stream != nil:
-		err = call.ReplyStream(b, replyStream{stream})
+		err = call.ReplyStream(b, replyStream{stream, k})
 	default:
 		err = reply(call, b, buffered) // the transport fails the call if the reply cannot be sent
 	}

@@ -2,6 +2,7 @@ package genserver
 
 import (
 	"errors"
+	"runtime/debug"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -128,10 +129,19 @@ func (s *Server) Observe(f func(Observation)) {
 	s.ep.observer.Store(&f)
 }
 
+// observe reports a loss or a crash to the observer. It runs outside the server's handlers, where a
+// panic would end the process.
 func (ep *endpoint) observe(o Observation) {
-	if f := ep.observer.Load(); f != nil {
-		(*f)(o)
+	f := ep.observer.Load()
+	if f == nil {
+		return
 	}
+	defer func() {
+		if v := recover(); v != nil {
+			ep.logPanic("Observe callback panicked", v, debug.Stack())
+		}
+	}()
+	(*f)(o)
 }
 
 // observeLost reports a discarded message to the observer.

@@ -3,6 +3,7 @@ package genserver
 import (
 	"fmt"
 	"io"
+	"runtime/debug"
 	"sync/atomic"
 )
 
@@ -40,12 +41,19 @@ type requestStream struct{ r io.Reader }
 func (l requestStream) Read(p []byte) (int, error) { return read(l.r, p) }
 
 // replyStream wraps a handler's reply stream for the kernel, and recovers from its panics.
-type replyStream struct{ r io.Reader }
+type replyStream struct {
+	r io.Reader
+	k Kernel
+}
 
 func (g replyStream) Read(p []byte) (int, error) { return read(g.r, p) }
 
 func (g replyStream) Close() error {
-	defer func() { _ = recover() }() // as in read
+	defer func() {
+		if v := recover(); v != nil { // as in read, but no caller receives an error
+			failureLogger(g.k).Error("Close of a reply stream panicked", "panic", v, "stack", string(debug.Stack()))
+		}
+	}()
 	closeReader(g.r)
 	return nil
 }
