@@ -21,6 +21,7 @@ type Config struct {
 	//	10.0.0.7:7022      an address
 	//	db.example:7022    every address of a name
 	//	srv:db.example     every address of the service _clusterluck._tcp.db.example
+	//	dns+srv:db.example the same
 	//	srv:_db._tcp.example, _db._tcp.example    of another service
 	Seeds []string
 

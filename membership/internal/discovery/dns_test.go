@@ -214,6 +214,7 @@ func TestDNS(t *testing.T) {
 		{"srv:_x._tcp.db.test.", "127.1.0.1:7", 1, "invalid names"},
 		{"many.test.:7", "127.2.0.199:7", 200, ""},
 		{"gone.test.:7", "", 0, `seed "gone.test.:7": lookup gone.test.`},
+		{"dns+srv:db.test.", "[fd00::1]:8", 2, "lookup failed for 1 of 3 SRV targets: lookup db-2.test."},
 		{"srv:gone.test.", "", 0, "lookup _clusterluck._tcp.gone.test."},
 		{"broken.test.:7", "", 0, "server misbehaving"},
 		{"silent.test.:7", "", 0, "lookup silent.test."},

@@ -194,7 +194,7 @@ func TestNewRejectsInvalidSeeds(t *testing.T) {
 	for text, want := range map[string]string{
 		"": address, "db": address, "db:": address, ":7": address, "db:0": address, "db:65536": address, "db:http": address,
 		"fd00::1": address, "[fd00::1]": address,
-		"srv:": service, "srv:db:7": service, "_x._tcp.db:7": service,
+		"srv:": service, "dns+srv:": service, "dns+srv:db:7": service, "srv:db:7": service, "_x._tcp.db:7": service,
 	} {
 		_, err := discovery.New(discovery.Config{Seeds: []string{"10.0.0.1:7", text}})
 		if want = fmt.Sprintf("seed %q", text) + want; err == nil || err.Error() != want {

@@ -39,6 +39,9 @@ func (c *Config) parse() ([]seed, error) {
 	var fixed []string
 	for _, text := range c.Seeds {
 		name, isService := strings.CutPrefix(text, "srv:")
+		if !isService {
+			name, isService = strings.CutPrefix(text, "dns+srv:")
+		}
 		if isService || strings.HasPrefix(text, "_") {
 			if name == "" || strings.Contains(name, ":") {
 				return nil, fmt.Errorf("seed %q: want a service name without a port, such as %q", text, "srv:db.example")
@@ -51,7 +54,7 @@ func (c *Config) parse() ([]seed, error) {
 			}})
 			continue
 		}
-		host, port, ok := splitAddr(text)
+		host, port, ok := SplitAddr(text)
 		if !ok {
 			return nil, fmt.Errorf("seed %q: want a host and a port, such as %q", text, "db.example:7022")
 		}
@@ -76,8 +79,8 @@ func (c *Config) parse() ([]seed, error) {
 	return seeds, nil
 }
 
-// splitAddr splits "host:port", and reports whether it can be dialed.
-func splitAddr(addr string) (host, port string, ok bool) {
+// SplitAddr splits "host:port", and reports whether it can be dialed.
+func SplitAddr(addr string) (host, port string, ok bool) {
 	host, port, err := net.SplitHostPort(addr)
 	n, bad := strconv.ParseUint(port, 10, 16)
 	return host, port, err == nil && bad == nil && n != 0 && host != ""
@@ -117,7 +120,7 @@ func discoverSeed(discover func(context.Context) ([]string, error)) seed {
 // are, and an error for the first invalid one.
 func canonical(addrs []string) (valid []string, err error) {
 	for _, addr := range addrs {
-		host, port, ok := splitAddr(addr)
+		host, port, ok := SplitAddr(addr)
 		if !ok {
 			err = cmp.Or(err, fmt.Errorf("invalid address %q, want a host and a port", addr))
 			continue
