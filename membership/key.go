@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -45,11 +46,12 @@ type KeyCall struct {
 // it fails over to the key's next replica, trying at most k.Copies members. Members
 // that are down are tried last.
 //
-// The first reply from a handler is final, even if it is an error. A returned error
-// wraps the errors of all members that were tried.
+// The first reply from a handler is final, even if it is an error. So is a fault of the request:
+// [transport.ErrBadRequest], [transport.ErrTooLarge] or [transport.ErrCallCycle]. A returned
+// error wraps the errors of all members that were tried.
 //
-// CallKey calls no member if [Cluster.CheckRouting] fails. The error then wraps [ErrOut]
-// or [ErrTooFewMembers].
+// CallKey calls no member, and no further one, once [Cluster.CheckRouting] fails. The error
+// then wraps that of CheckRouting.
 func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 	var rep Rep
 	lookup := c.Owners
@@ -72,21 +74,28 @@ func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 			return rep, nil
 		}
 		errs = append(errs, err)
-		if id != c.cfg.ID && unencodable(err) {
-			break // failing over could run the request here, although its owner is up
+		if ctx.Err() != nil || !failsOver(err, k.Idempotent) {
+			break
 		}
-		if ctx.Err() != nil || !transport.NotDelivered(err) && !(k.Idempotent && unanswered(err)) {
+		// The attempt may have failed because this node has closed, or is out of the ring.
+		if err := c.CheckRouting(); err != nil {
+			errs = append(errs, err)
 			break
 		}
 	}
 	return rep, errors.Join(errs...)
 }
 
-// unencodable reports whether a call to another node failed because this node could
-// not encode the request.
-func unencodable(err error) bool {
-	var remote *transport.RemoteError
-	return errors.Is(err, transport.ErrBadRequest) && !errors.As(err, &remote)
+// failsOver reports whether the error of a call lets CallKey try the next replica.
+func failsOver(err error, idempotent bool) bool {
+	// These faults lie with the request or its caller. A replica might execute the request while the
+	// owner is up, above all the local one, for which requests are not encoded.
+	for _, fault := range [...]error{transport.ErrBadRequest, transport.ErrTooLarge, transport.ErrCallCycle} {
+		if errors.Is(err, fault) {
+			return false
+		}
+	}
+	return transport.NotDelivered(err) || idempotent && unanswered(err)
 }
 
 // route is [Cluster.Owners] for a node that may route keys. It checks before and after
@@ -98,7 +107,13 @@ func (c *Cluster) routeBy(lookup func(key string, n int) []string, key string, n
 		return nil, err
 	}
 	owners := lookup(key, n)
-	return owners, c.CheckRouting()
+	if err := c.CheckRouting(); err != nil {
+		return nil, err
+	}
+	if len(owners) == 0 && n > 0 { // the last members are leaving together
+		return nil, fmt.Errorf("membership: the ring is empty: %w", ErrTooFewMembers)
+	}
+	return owners, nil
 }
 
 // unanswered reports whether a call failed without a reply from its handler, which may have

@@ -18,7 +18,8 @@ var ErrTooFewMembers = effect.ErrTooFewMembers
 // [ErrOut] if the node has left the ring or was removed, [ErrDuplicateID] if another process
 // has its ID, and [ErrTooFewMembers] if fewer than Config.MinMembers members are live. A
 // client also fails with ErrTooFewMembers until its first ring has arrived, and once no
-// member has answered it for about ten probe intervals. CheckRouting does not block.
+// member has answered it for about ten probe intervals. Once the node has begun to close, the
+// error wraps [transport.ErrClosed]. CheckRouting does not block.
 //
 // [CallKey] makes this check itself. [Cluster.Owner] and the other lookups always answer,
 // and on a standalone node they name that node for every key, so call CheckRouting before
@@ -31,6 +32,28 @@ func (c *Cluster) CheckRouting() error {
 }
 
 func (c *Cluster) checkRouting() error {
+	err := c.checkRing()
+	switch {
+	case !c.isClosed():
+		return err
+	case err == nil || errors.Is(err, ErrTooFewMembers): // callers wait for that error to end
+		return transport.ErrClosed
+	}
+	return fmt.Errorf("%w: %w", err, transport.ErrClosed)
+}
+
+// isClosed reports whether the node or its kernel has begun to close.
+func (c *Cluster) isClosed() bool {
+	select {
+	case <-c.kernel.Done():
+		return true
+	default:
+		return c.life.Err() != nil
+	}
+}
+
+// checkRing is checkRouting for a node that is running.
+func (c *Cluster) checkRing() error {
 	v := c.view.Load()
 	switch {
 	case v.out:
@@ -58,6 +81,9 @@ func (c *Cluster) checkRouting() error {
 func (c *Cluster) waitMinMembers(ctx context.Context) error {
 	for {
 		err := c.checkRouting()
+		if errors.Is(err, transport.ErrClosed) {
+			return err
+		}
 		if !errors.Is(err, ErrTooFewMembers) {
 			return nil
 		}

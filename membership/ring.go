@@ -217,8 +217,13 @@ func (c *Cluster) Owner(key string) string {
 // FindOwner is like [Cluster.Owner], but returns the whole [Member], including its
 // address and status.
 func (c *Cluster) FindOwner(key string) Member {
-	m, _ := c.Member(c.Owner(key))
-	return m
+	for {
+		v := c.view.Load()
+		m, ok := c.Member(c.Owner(key))
+		if ok || v == c.view.Load() { // otherwise the owner may have exited between the two lookups
+			return m
+		}
+	}
 }
 
 // addrOf returns a member's address, so that the kernel can dial it for a call. A node keeps
