@@ -96,7 +96,7 @@ func (g *gossip) tryNextCookie(now time.Time) {
 	_ = g.kernel.PickCookies(slices.Concat(accepted[1:], accepted[:1])...) // fails only if SetCookies has replaced them
 }
 
-// quietClients is the kernel's log handler. It lowers the records about the links and the gossip
+// quietClients is the kernel's log handler. It lowers the records about the links
 // of clients to debug level, because hundreds of them connect and exit routinely.
 type quietClients struct{ slog.Handler }
 
@@ -105,7 +105,6 @@ func (h quietClients) Handle(ctx context.Context, r slog.Record) error {
 	client, routine := false, r.Message == transport.LinkUp.String() || r.Message == transport.LinkDown.String()
 	for a := range r.Attrs {
 		client = client || a.Key == "node" && message.IsClient(a.Value.String())
-		routine = routine || a.Key == "server" && a.Value.String() == gossipName
 	}
 	if client && routine {
 		if r.Level = slog.LevelDebug; !h.Enabled(ctx, r.Level) {

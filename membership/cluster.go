@@ -158,7 +158,7 @@ func (c *Cluster) run(config core.Config, s effect.State, finder *discovery.Find
 		return err
 	}
 	g := &gossip{
-		Cluster: c, links: make(map[string]bool), unanswered: make(map[string]int),
+		Cluster: c, links: make(map[string]bool), unanswered: make(map[string]int), lastDials: make(map[string]bool),
 		refs: make(map[string]string), waits: make(map[message.Ticket]chan<- effect.Done),
 	}
 	g.timer = time.AfterFunc(time.Hour, func() {
@@ -176,6 +176,7 @@ func (c *Cluster) run(config core.Config, s effect.State, finder *discovery.Find
 	c.seeds = seeds.New(finder, !c.cfg.Client && g.node.Alone(), c.cfg.Profile.period())
 	c.identities.SetOwn(identity.ClaimOf(g.node.Identity()))
 	g.publish()
+	g.announceRestored(now)
 	if c.server, err = genserver.Start(c.kernel, gossipName, g.serve); err != nil {
 		return err
 	}
@@ -237,7 +238,11 @@ func (c *Cluster) release() {
 
 // Close shuts the node down gracefully: it notifies the other members, saves the node's
 // state and closes its connections. Further calls wait for the shutdown to finish and
-// return nil.
+// return nil. From the start of Close, [Cluster.CheckRouting] and [CallKey] fail with
+// [transport.ErrClosed]. Close does not stop the program's own servers.
+//
+// Close waits up to five probe intervals to send the casts that are queued for nodes that it
+// is still dialing; see [transport.Kernel.Close].
 //
 // If the node relays a link between other members, Close first waits up to 60 probe
 // intervals for the calls and streams on that link.

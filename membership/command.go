@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -109,6 +110,7 @@ func (c *Cluster) execute(ctx context.Context, f func(*gossip, time.Time) messag
 // The error is a connection error, or wraps one of these:
 //   - [ErrOtherRing] if the two rings have different names, or conflicting node IDs.
 //   - [ErrFull] if the other ring has reached its limit of node IDs.
+//   - [transport.ErrSelf] if addr leads to this node.
 //   - [ErrLeaving] if this node is leaving.
 //   - [ErrOut] if this node is removed again before the other has acknowledged the join.
 //   - [ErrNoAnswer] if no acknowledgment arrives within ten probe intervals.
@@ -232,7 +234,7 @@ func (c *Cluster) Update(ctx context.Context, nodes ...Node) error {
 
 // Remove removes the nodes with the given IDs from the ring atomically. IDs that are
 // not in the ring are ignored. Each removed node is notified, at once or when it next
-// contacts a member, however much later that is.
+// contacts a member, however much later that is. Casts that are queued for it are dropped.
 //
 // Remove returns when [Cluster.Insert] would. If ids includes this node, nothing is
 // removed and the error wraps [ErrSelf].
@@ -319,6 +321,7 @@ func (c *Cluster) apply(ctx context.Context, what string, x Changes, only *view)
 
 // Join sets the ring name of a standalone node, like Config.Ring. It contacts no other
 // node: to join a cluster, call [Cluster.Meet] or list seed addresses in Config.Join.
+// Join logs a warning if the name has the form "host:port".
 //
 // The error wraps [ErrJoined] if the node already has a ring name. Call [Cluster.Leave]
 // first to clear it.
@@ -326,6 +329,9 @@ func (c *Cluster) Join(ctx context.Context, ring string) error {
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket { return n.Join(now, ring, out) })
 	if err != nil {
 		return fmt.Errorf("membership: join %q: %w", ring, err)
+	}
+	if _, _, isAddr := discovery.SplitAddr(ring); isAddr {
+		c.log.Warn("the ring name looks like an address; Join only names the ring, and Meet joins a cluster", "ring", ring)
 	}
 	return nil
 }

@@ -249,8 +249,8 @@ type Config struct {
 	Network transport.Network
 
 	// Join lists seed addresses, through which the node joins a cluster. Each is
-	// "host:port", where host may be a DNS name, or "srv:NAME" for the SRV records of
-	// _clusterluck._tcp.NAME. The node keeps retrying in the background. By default it
+	// "host:port", where host may be a DNS name, or "srv:NAME" or "dns+srv:NAME" for the SRV
+	// records of _clusterluck._tcp.NAME. The node keeps retrying in the background. By default it
 	// stays standalone until [Cluster.Meet] is called or a member inserts it.
 	//
 	// This field is unrelated to [Cluster.Join], which only sets the ring name.
@@ -343,7 +343,7 @@ type Config struct {
 	// If it is not empty, a change to another node, to the settings or to the cookie
 	// rotation is accepted only if one of these keys signed it. A node's changes to its
 	// own membership, such as joining and leaving, need no signature. Unsigned changes
-	// made before the ring had operators are discarded. See docs/how-to/secure-a-cluster.md for the
+	// made before the ring had operators are discarded. See docs/concepts/security.md for the
 	// threat model.
 	Operators []ed25519.PublicKey
 
@@ -371,8 +371,9 @@ type Config struct {
 	// nodes. The default is 16 MiB.
 	BodyMax int
 
-	// QueueLen limits the number of casts queued for each disconnected node. When the
-	// queue is full, the oldest are dropped. Gossip is never queued. The default is 1,024.
+	// QueueLen limits the number of casts queued for each disconnected node. A full queue
+	// blocks its senders while the node is being dialed, for at most 5 s. If the node is
+	// unreachable, the oldest casts are dropped. Gossip is never queued. The default is 1,024.
 	QueueLen int
 
 	// QueueBytes limits the total size of those casts. The default is 16 MiB.
@@ -397,7 +398,8 @@ type Config struct {
 	// to five probe intervals for it to finish the pending events.
 	OnEvent func(transport.Event)
 
-	// Logger receives the node's log output. By default nothing is logged.
+	// Logger receives the node's log output. By default only recovered panics are logged, to
+	// [slog.Default]. Use [slog.DiscardHandler] to silence those too.
 	Logger *slog.Logger
 }
 

@@ -24,7 +24,8 @@ type EventKind string
 
 // Event kinds. Node, By and Why below are fields of [Event].
 const (
-	// Entered reports that Node was added to the ring.
+	// Entered reports that Node was added to the ring. Another node has [StatusUnheard] until
+	// an event reports its status, which follows at once if the status is known.
 	Entered EventKind = "entered"
 	// Reweighted reports that the weight of Node changed.
 	Reweighted EventKind = "reweighted"
@@ -33,14 +34,17 @@ const (
 	// Conflict reports concurrent changes to Node. The event describes the winning
 	// change; see [Policy].
 	Conflict EventKind = "conflict"
-	// Ousted reports that another member removed this node, which is now standalone.
+	// Ousted reports that another member removed this node, which is now standalone. It
+	// stands for the exit of every other member, for which there is no Exited event.
 	Ousted EventKind = "ousted"
-	// Left reports that this node left the ring, and is now standalone.
+	// Left reports that this node left the ring, and is now standalone. Like Ousted, it
+	// stands for the exit of every other member.
 	Left EventKind = "left"
 	// Configured reports that the cluster-wide settings changed. See
 	// [Cluster.Settings].
 	Configured EventKind = "configured"
-	// Up reports that Node is alive, for the first time or again.
+	// Up reports that Node is alive, for the first time or again. Its address and metadata
+	// may have changed too: a new status or a restart yields no Changed event.
 	Up EventKind = "up"
 	// Suspected reports that some member suspects Node of having failed.
 	Suspected EventKind = "suspected"
@@ -373,6 +377,11 @@ func (l *eventLog) about(id string) (events []Event) {
 // Events returns an iterator over the events that occur after the call, in the order in
 // which this node observes them. Iteration stops when ctx ends or the node is closed.
 //
+// The events reproduce the other nodes in [Cluster.Members]. [Up], [Suspected], [Down], [Stopped]
+// and [Changed] name another node only between its [Entered] and its exit, although it may have
+// exited by the time of reading. No event reports a change of zone, or a new address for a member
+// in [StatusUnheard]; use [Cluster.RingChanges] or [Cluster.Updated].
+//
 // Sequence numbers are consecutive. A slow reader never blocks the node: if it falls
 // behind by more than 4,096 events or 8 MiB of broadcasts, it receives one [Resync]
 // event in place of those it missed.
@@ -381,7 +390,8 @@ func (c *Cluster) Events(ctx context.Context) iter.Seq[Event] {
 }
 
 // EventsSince is like [Cluster.Events], but starts after the event numbered seq. Pass 0
-// to start with the first event.
+// to start with the first event. The first events report the members that the node has restored
+// from Config.Dir.
 //
 // Numbering starts again at 1 in each process. If seq is greater than the newest
 // event's number, as it may be after a restart, the iterator yields a [Resync] event
@@ -419,7 +429,8 @@ func (c *Cluster) eventTap() func(transport.Event) {
 		}
 		defer func() {
 			if p := recover(); p != nil {
-				c.log.Error("Config.OnEvent panicked", "panic", p, "stack", string(debug.Stack()))
+				<-c.ready // for c.kernel
+				c.kernel.FailureLogger().Error("Config.OnEvent panicked", "panic", p, "stack", string(debug.Stack()))
 			}
 		}()
 		c.cfg.OnEvent(e)

@@ -35,6 +35,7 @@ type gossip struct {
 	spare      effect.Output   // reusable buffers for out
 	links      map[string]bool // the linked nodes; true if a message overtook the LinkUp event
 	unanswered map[string]int  // pings sent on each link since its last message
+	lastDials  map[string]bool // the former members that were being dialed for queued casts when they exited
 	refs       map[string]string
 	bodies     [][]byte    // the encoded parts of the message being sent
 	timer      *time.Timer // for the core's deadline
@@ -167,16 +168,7 @@ func (g *gossip) executeOutput(now time.Time) {
 			g.askLease()
 		}
 		g.publish()
-		for _, e := range out.Events {
-			if e.Kind == effect.Up {
-				g.redial(now, e.Rec)
-			}
-			if e.Kind == effect.Reloaded {
-				g.log.Warn("local ring predates forgotten node IDs; reloading it", "from", e.By)
-			} else if !g.aboutFormerMember(e) && !g.repeatsClash(now, e) {
-				g.events.add(now, e)
-			}
-		}
+		g.announce(now, out.Events)
 		for _, d := range out.Done {
 			if done, ok := g.waits[d.Ticket]; ok {
 				delete(g.waits, d.Ticket)
@@ -202,17 +194,6 @@ func (g *gossip) redial(now time.Time, r *liveness.Rec) {
 	if p, ok := g.kernel.Peer(r.Node); ok && !p.Connected && transport.IsConnRefused(p.Err) {
 		g.applyLinkOp(now, effect.LinkOp{Op: effect.Dial, Node: r.Node, Addr: r.Addr})
 	}
-}
-
-// aboutFormerMember reports whether e announces the absence of a node that has left the
-// ring or was removed. Its liveness record outlives its membership, and is still gossiped.
-func (g *gossip) aboutFormerMember(e effect.Event) bool {
-	if e.Kind != effect.Departed && e.Kind != effect.Down {
-		return false
-	}
-	v := g.view.Load()
-	_, known := v.entries.Get(e.Node)
-	return known && !v.has(e.Node)
 }
 
 // askLease calls Eviction.Lease in the background, and reports the result to the core.
@@ -379,6 +360,7 @@ func (c *Cluster) handleKernelEvent(e transport.Event) {
 			c.do(func(g *gossip, now time.Time) {
 				delete(g.links, e.Node)
 				delete(g.unanswered, e.Node)
+				g.endLastDial(e.Node)
 				g.machine.LinkDown(now, e.Node, hard, &g.out)
 			})
 		}
@@ -388,6 +370,7 @@ func (c *Cluster) handleKernelEvent(e transport.Event) {
 		if e.Node != "" {
 			c.do(func(g *gossip, now time.Time) {
 				g.reportDuplicateID(now, e.Node, e.Err)
+				g.endLastDial(e.Node)
 				g.machine.DialFailed(now, e.Node, e.Reason == transport.ReasonRefused, &g.out)
 				if rejectedAs(e.Err, codeOtherRing) {
 					g.node.OtherRing(now, e.Node, &g.out)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 )
@@ -8,7 +9,7 @@ import (
 // If its gossip server panics, a node must shut down rather than keep accepting
 // connections without gossiping.
 func TestGossipPanicClosesNode(t *testing.T) {
-	c, err := Start(t.Context(), Config{ID: "a", Addr: "127.0.0.1:0", Insecure: true})
+	c, err := Start(t.Context(), Config{ID: "a", Addr: "127.0.0.1:0", Insecure: true, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/internal/longwork"
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // These environment variables make the test binary run as a node.
@@ -29,6 +30,9 @@ const (
 	cookieEnv = "CLUSTERLUCK_TEST_COOKIE"
 	lanEnv    = "CLUSTERLUCK_TEST_LAN" // selects the default profile
 )
+
+// clientProcess is the ID with which a process runs as a client.
+const clientProcess = "client"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(nodeEnv) == "" {
@@ -53,6 +57,7 @@ func runNode() error {
 	if os.Getenv(lanEnv) != "" {
 		config.Profile = membership.LAN
 	}
+	config.Client = config.ID == clientProcess
 	if join := os.Getenv(joinEnv); join != "" {
 		config.Join = []string{join}
 	}
@@ -78,6 +83,7 @@ func runNode() error {
 	for e := range c.EventsSince(ctx, 0) {
 		fmt.Println(e.Kind, e.Node, e.By, e.Reason)
 	}
+	<-ctx.Done() // a command may have closed the node
 	return c.Close()
 }
 
@@ -86,6 +92,18 @@ func runCommand(ctx context.Context, c *membership.Cluster, load *longwork.Load,
 	switch command {
 	case "$serve":
 		return errors.Join(longwork.Serve(c.Kernel()), c.WaitConverged(ctx))
+	case "$count":
+		return errors.Join(serveCounter(c), c.WaitConverged(ctx))
+	case "$counted":
+		n, err := genserver.Call[int](ctx, c.Kernel(), "counter", "add", 0)
+		if err != nil {
+			return err
+		}
+		return n
+	case "$cast":
+		// Exit at once, as a program does whose main function returns.
+		fmt.Println("$done", errors.Join(castBurst(ctx, c), c.Close()))
+		os.Exit(0)
 	case "$open":
 		for _, id := range args {
 			load.Open(c.Kernel(), id)
@@ -100,6 +118,29 @@ func runCommand(ctx context.Context, c *membership.Cluster, load *longwork.Load,
 		return err
 	}
 	return "unknown command"
+}
+
+func serveCounter(c *membership.Cluster) error {
+	_, err := genserver.Start(c.Kernel(), "counter", func(_ context.Context, s *genserver.Server) error {
+		sum := 0
+		genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, n int) (int, error) {
+			sum += n
+			return sum, nil
+		})
+		return nil
+	})
+	return err
+}
+
+const burstLen = 20_000
+
+// castBurst casts to the owners of many keys, as soon as the node has a ring.
+func castBurst(ctx context.Context, c *membership.Cluster) error {
+	err := c.WaitConverged(ctx)
+	for key := 0; key < burstLen && err == nil; key++ {
+		err = genserver.Cast(ctx, c.Kernel(), "counter@"+c.Owner(strconv.Itoa(key)), "add", 1)
+	}
+	return err
 }
 
 // A process is a node that runs in a child process.
@@ -293,4 +334,38 @@ func TestProcessesKeepLongWorkAcrossTheMeshLimit(t *testing.T) {
 		t.Errorf("%d calls and streams have finished, want two rounds of them, %d", total, want)
 	}
 	t.Attr("finished", strconv.Itoa(total))
+}
+
+func TestProcessesReceiveAllCastsOfAShortLivedClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+	t.Setenv(lanEnv, "1")
+	members := []*process{startProcess(t, "n0", "", "")}
+	for len(members) < testenv.Size(4, 20, 20) {
+		members = append(members, startProcess(t, fmt.Sprint("n", len(members)), "", members[0].addr))
+	}
+	for _, p := range members {
+		p.do("$count")
+	}
+	counted := func() (sum int) {
+		for _, p := range members {
+			p.send("$counted")
+			n, err := strconv.Atoi(p.result())
+			if err != nil {
+				t.Fatal(err)
+			}
+			sum += n
+		}
+		return sum
+	}
+
+	for round := 1; round <= testenv.Size(1, 2, 10); round++ {
+		startProcess(t, clientProcess, "", members[0].addr).do("$cast")
+		for began := time.Now(); counted() != round*burstLen; pass(10 * time.Millisecond) {
+			if time.Since(began) > 30*time.Second {
+				t.Fatalf("the members handled %d of %d casts", counted(), round*burstLen)
+			}
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -295,4 +296,42 @@ func TestNodesThatLeftRejoinTogether(t *testing.T) {
 			s.wantAlive(0, 3, a, b, c)
 		})
 	}
+}
+
+// The seed founds a ring with the newcomer, and restarts again, before its members can dial it.
+func TestSoleSeedThatLeftBringsNewcomersIntoItsCluster(t *testing.T) {
+	config := clustertest.Config{Node: func(c *membership.Config) { c.Join = []string{"n1:7022"} }}
+	bubble(t, config, 3, func(w *world) {
+		w.leave("n1")
+		w.ok("close", w.Node("n1").Close())
+		w.Partition("n2", "n3")
+		w.Restart("n1")
+		w.Add("n4")
+		pass(20 * time.Second)
+		w.wantRing("n1 n4", "n1")
+
+		w.Restart("n1")
+		w.Heal()
+		pass(settlesIn)
+		w.wantRing("n1 n2 n3 n4", "n1", "n2", "n3", "n4")
+	})
+}
+
+// The old members still have the node as their seed, but must not follow it.
+func TestSeedThatMovedToAnotherClusterStaysThere(t *testing.T) {
+	config := clustertest.Config{Node: func(c *membership.Config) {
+		if c.ID == "n2" {
+			c.Join = []string{"n1:7022"}
+		}
+	}}
+	bubble(t, config, 2, func(w *world) {
+		w.leave("n1")
+		w.Add("n3")
+		w.meet("n3", "n1")
+		pass(settlesIn)
+		w.Restart("n1")
+		pass(settlesIn)
+		w.wantRing("n1 n3", "n1", "n3")
+		w.wantRing("n2", "n2")
+	})
 }

@@ -20,14 +20,17 @@ func TestSeeds(t *testing.T) {
 	seeds := testenv.Size(2, 10, 500)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			bubble(t, clustertest.Config{Seed: seed}, 5, func(w *world) {
+			a := newAudience(t)
+			bubble(t, clustertest.Config{Seed: seed, Node: a.configure}, 5, func(w *world) {
 				p := &program{world: w, dice: rand.New(rand.NewPCG(seed, 0)), weights: make(map[string]int)}
 				for range 40 {
 					pass(time.Duration(p.dice.Int64N(int64(3 * time.Second))))
 					p.step()
+					a.checkViews()
 				}
 				p.end()
-			})
+				a.checkViews()
+			}, a.serve)
 		})
 	}
 	t.Attr("seeds", strconv.Itoa(seeds))

@@ -64,6 +64,7 @@ func (g *gossip) publish() {
 	})
 	if old != nil {
 		close(old.replaced)
+		g.releaseFormerMembers(old)
 	}
 	if (old == nil || old.alone) && !g.node.Alone() {
 		g.warnIgnoredConfig()

@@ -35,6 +35,7 @@ const hadEvent = "had"
 // not reached another member.
 //
 // On a client it only waits until [Cluster.CheckRouting] succeeds, and polls no member.
+// On a closed node the error wraps [transport.ErrClosed].
 //
 // WaitConverged opens no connections: each member polls its neighbors. In a large
 // cluster this adds messages for the duration of the wait, and their number does not
@@ -279,7 +280,8 @@ func (h *holders) askOnce(c *Cluster) {
 func (h *holders) poll(c *Cluster, id string, ask hadAsk) {
 	ctx, cancel := context.WithTimeout(c.life, 2*c.cfg.Profile.period())
 	defer cancel()
-	r, err := genserver.Call[hadReply](ctx, c.kernel, gossipName+"@"+id, hadEvent, ask)
+	// The poll is urgent, so that the program's backlog on the link does not make the node unready.
+	r, err := genserver.Do[hadReply](ctx, c.kernel, genserver.Message{Ref: gossipName + "@" + id, Event: hadEvent, Value: ask, Urgent: true})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.polling, id)

@@ -28,6 +28,9 @@ const (
 	// node has joined. A seed that shuts down rejects a few attempts too, for longer behind a proxy.
 	rejectionGraceAlone  = time.Second
 	rejectionGraceJoined = time.Minute
+
+	// rejectionRepeat is the least time between two warnings about one address.
+	rejectionRepeat = time.Minute
 )
 
 // A Node is the local node, as the search uses it.
@@ -62,8 +65,8 @@ type seeker struct {
 	turns    map[seedAddr]uint64 // the number of each address's last attempt
 	attempts uint64
 	contacts map[seedAddr]replica.Contact
-	rejected map[seedAddr]time.Time // since when every attempt at the address was rejected
-	filter   *replica.SeedFilter    // nil if outdated
+	rejected map[seedAddr]rejection
+	filter   *replica.SeedFilter // nil if outdated
 	results  chan seedResult
 
 	// The following fields serve [seeker.checkSeeds].
@@ -78,6 +81,12 @@ type seeker struct {
 // A seedAddr is one address of a seed.
 type seedAddr struct{ seed, addr string }
 
+// A rejection is a series of attempts at one address that were all rejected.
+type rejection struct {
+	since  time.Time
+	warned time.Time // zero before the first warning
+}
+
 // A seedResult is the outcome of an attempt to join through a seed address.
 type seedResult struct {
 	seedAddr
@@ -90,7 +99,7 @@ func (s *Search) Run(ctx context.Context, node Node, log *slog.Logger) {
 	seeker := seeker{
 		Search: s, node: node, log: log, dialing: make(map[string]bool), contacts: make(map[seedAddr]replica.Contact),
 		turns: make(map[seedAddr]uint64), results: make(chan seedResult, maxSeedDials), listed: make(map[string][]string),
-		rejected: make(map[seedAddr]time.Time),
+		rejected: make(map[seedAddr]rejection),
 	}
 	seeker.loop(ctx)
 	seeker.running.Wait()
@@ -184,7 +193,7 @@ func (s *seeker) enqueue(ctx context.Context, a discovery.Answer) {
 	}
 	maps.DeleteFunc(s.contacts, func(at seedAddr, _ replica.Contact) bool { return at.seed == a.Seed && !listed[at.addr] })
 	maps.DeleteFunc(s.turns, func(at seedAddr, _ uint64) bool { return at.seed == a.Seed && !listed[at.addr] })
-	maps.DeleteFunc(s.rejected, func(at seedAddr, _ time.Time) bool { return at.seed == a.Seed && !listed[at.addr] })
+	maps.DeleteFunc(s.rejected, func(at seedAddr, _ rejection) bool { return at.seed == a.Seed && !listed[at.addr] })
 	slices.SortStableFunc(fresh, func(x, y seedAddr) int { return cmp.Compare(s.turns[x], s.turns[y]) })
 	s.queue = append(fresh, slices.DeleteFunc(s.queue, func(at seedAddr) bool { return at.seed == a.Seed })...)
 	s.filter = nil
@@ -244,7 +253,7 @@ func (s *seeker) finish(ctx context.Context, r seedResult) {
 		s.err.Store(&r.err)
 	}
 	alone, staysOut := s.node.Standing()
-	persistent := s.trackRejection(r, alone)
+	warn := s.trackRejection(r, alone)
 	switch err := r.err; {
 	case errors.Is(err, transport.ErrSelf):
 		s.log.Debug("seed leads to this node", "addr", r.addr)
@@ -254,9 +263,9 @@ func (s *seeker) finish(ctx context.Context, r seedResult) {
 		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
 	case errors.Is(err, effect.ErrRemoved) && staysOut:
 		s.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
-	case persistent && errors.Is(err, transport.ErrRefused):
+	case warn && errors.Is(err, transport.ErrRefused):
 		s.log.Warn("seed rejected this node; check that the cookie matches, the node ID is unique, and any proxy can reach the seed", "err", err)
-	case persistent:
+	case warn:
 		// The seed sent a reason, which requires a completed handshake, so the cookie matches.
 		s.log.Warn("seed rejected this node", "err", err)
 	case err != nil:
@@ -270,20 +279,29 @@ func (s *seeker) finish(ctx context.Context, r seedResult) {
 	}
 }
 
-// trackRejection records whether an attempt was rejected, and reports whether its address has done
-// that for too long to be explained by a restart.
+// trackRejection records whether an attempt was rejected, and reports whether a warning is due:
+// its address has done that for too long to be explained by a restart, and none was logged recently.
 func (s *seeker) trackRejection(r seedResult, alone bool) bool {
-	if !errors.Is(r.err, transport.ErrRefused) && !errors.As(r.err, new(*transport.StatusError)) {
+	inHandshake := errors.Is(r.err, transport.ErrRefused) || errors.As(r.err, new(*transport.StatusError))
+	inMeeting := errors.Is(r.err, effect.ErrOtherRing) || errors.Is(r.err, effect.ErrFull)
+	if !inHandshake && !inMeeting {
 		delete(s.rejected, r.seedAddr)
 		return false
 	}
-	since, ok := s.rejected[r.seedAddr]
+	series, ok := s.rejected[r.seedAddr]
 	if !ok {
-		s.rejected[r.seedAddr] = time.Now()
+		s.rejected[r.seedAddr] = rejection{since: time.Now()}
 		return false
 	}
+
+	grace := rejectionGraceJoined
 	if alone {
-		return time.Since(since) >= rejectionGraceAlone
+		grace = rejectionGraceAlone
 	}
-	return time.Since(since) >= rejectionGraceJoined
+	if time.Since(series.since) < grace || time.Since(series.warned) < rejectionRepeat {
+		return false
+	}
+	series.warned = time.Now()
+	s.rejected[r.seedAddr] = series
+	return true
 }

@@ -1,0 +1,83 @@
+package membership
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/effect"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+)
+
+// announce publishes a batch of the core's events, once the view shows their outcome.
+func (g *gossip) announce(now time.Time, batch []effect.Event) {
+	for _, e := range g.view.Load().memberEvents(g.cfg.ID, batch) {
+		if e.Kind == effect.Up {
+			g.redial(now, e.Rec)
+		}
+		switch {
+		case e.Kind == effect.Reloaded:
+			g.log.Warn("local ring predates forgotten node IDs; reloading it", "from", e.By)
+		case !g.repeatsClash(now, e):
+			g.events.add(now, e)
+		}
+	}
+}
+
+// announceRestored publishes the other members of the ring that the node has read from its disk.
+func (g *gossip) announceRestored(now time.Time) {
+	v := g.view.Load()
+	var batch []effect.Event
+	for e := range v.members {
+		if e.Key() == g.cfg.ID {
+			continue
+		}
+		_, op := e.Winner(v.settings.Policy)
+		batch = append(batch, effect.Event{
+			Kind: effect.Entered, Node: e.Key(), By: op.By, Reason: op.Reason, Weight: op.Weight, Why: "restored from the saved state",
+		})
+	}
+	g.announce(now, batch)
+}
+
+// memberEvents rewrites the batch of events that has led to v, so that it reproduces [Cluster.Members].
+// A node's liveness record is gossiped apart from its membership: it may arrive first, and it outlives
+// an exit. The result reports the liveness only of members, and follows each Entered with the status.
+func (v *view) memberEvents(self string, batch []effect.Event) (events []effect.Event) {
+	// These are the positions of each node's last Entered and last status.
+	entered, status := make(map[string]int), make(map[string]int)
+	for i, e := range batch {
+		switch {
+		case e.Kind == effect.Entered:
+			entered[e.Node] = i
+		case reportsStatus(e.Kind):
+			status[e.Node] = i
+		}
+	}
+
+	for i, e := range batch {
+		member := v.has(e.Node) && i >= entered[e.Node]
+		aboutLiveness := reportsStatus(e.Kind) || e.Kind == effect.Changed
+		if aboutLiveness && !member && e.Node != self {
+			continue
+		}
+		events = append(events, e)
+
+		statusFollows := status[e.Node] > i
+		if e.Kind != effect.Entered || !member || e.Node == self || statusFollows {
+			continue
+		}
+		if r, heard := v.recs.Get(e.Node); heard {
+			events = append(events, statusEvent(r))
+		}
+	}
+	return events
+}
+
+func reportsStatus(k effect.EventKind) bool {
+	return k == effect.Up || k == effect.Suspected || k == effect.Down || k == effect.Departed
+}
+
+// statusEvent returns the event that reports the status of a new member.
+func statusEvent(r *liveness.Rec) effect.Event {
+	kind := [...]effect.EventKind{effect.Up, effect.Suspected, effect.Down, effect.Departed}[r.Status]
+	return effect.Event{Kind: kind, Node: r.Node, Rec: r, Why: "its last known status"}
+}

@@ -1,0 +1,32 @@
+package membership
+
+// releaseFormerMembers makes the kernel forget the nodes that were members in an earlier view, and no
+// longer are. It would otherwise dial them for as long as casts are queued, and deliver those to the
+// next process with the same ID. The core releases only the nodes that it is linked to, or keeps dialing.
+func (g *gossip) releaseFormerMembers(before *view) {
+	v := g.view.Load()
+	if before.sameRing(v) {
+		return
+	}
+	for _, p := range g.kernel.Peers() {
+		switch {
+		case !before.has(p.ID) || v.has(p.ID) || p.Connected || p.Kept:
+		case p.Queued > 0 && p.Err == nil:
+			// The node may be healthy, as when this one casts to it and leaves at once.
+			g.lastDials[p.ID] = true
+		default:
+			g.kernel.Release(p.ID)
+		}
+	}
+}
+
+// endLastDial releases a former member whose last dial has failed, or whose last link has ended.
+func (g *gossip) endLastDial(id string) {
+	if !g.lastDials[id] {
+		return
+	}
+	delete(g.lastDials, id)
+	if !g.view.Load().has(id) {
+		g.kernel.Release(id)
+	}
+}

@@ -1,0 +1,88 @@
+package membership_test
+
+import (
+	"log"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// observed runs a test on a ring of n observed nodes.
+func observed(t *testing.T, n int, adjust func(*membership.Config), test func(*world, *audience)) {
+	a := newAudience(t)
+	config := clustertest.Config{Node: func(c *membership.Config) {
+		adjust(c)
+		a.configure(c)
+	}}
+	bubble(t, config, n, func(w *world) { test(w, a) }, a.serve)
+}
+
+func TestHealthyRolloutLogsNoWarning(t *testing.T) {
+	observed(t, 3, func(c *membership.Config) { c.Join = []string{"n1:7022"} }, func(w *world, a *audience) {
+		a.observe(w.AddClient("web"))
+		for step, id := range []string{"n1", "n2", "n3", "n1", "n2", "n3"} {
+			if step >= 3 {
+				w.leave(id)
+			}
+			w.ok("close", w.Node(id).Close())
+			pass(2 * time.Second)
+			w.Restart(id)
+			pass(settlesIn)
+			for _, o := range a.running() {
+				w.ok("cast", o.cast(id, 0, time.Second))
+			}
+			pass(time.Second)
+		}
+		for _, o := range a.runs {
+			if o.warnings.count("\n") > 0 || o.missing() > 0 {
+				o.errorf("it lost %d casts, and logged %q", o.missing(), o.warnings.text.String())
+			}
+		}
+	})
+}
+
+func TestSeedOfAnotherRingIsAWarning(t *testing.T) {
+	ownRing := func(c *membership.Config) {
+		seededByN1(c)
+		c.Ring = "ring of " + c.ID
+	}
+	observed(t, 1, ownRing, func(w *world, a *audience) {
+		w.Add("n2")
+		pass(10 * time.Minute)
+		if n := a.latest["n2"].warnings.count("another ring"); n < 1 || n > 10 {
+			w.Errorf("got %d warnings in ten minutes, want 1 to 10", n)
+		}
+	})
+}
+
+func TestAddressAsRingNameIsAWarning(t *testing.T) {
+	for name, want := range map[string]int{"10.0.0.1:7022": 1, "db:7022": 1, "orders": 0, "orders:eu": 0} {
+		observed(t, 1, noDisk, func(w *world, a *audience) {
+			w.ok("join", w.Node("n1").Join(w.Context(), name))
+			if got := a.latest["n1"].warnings.count("looks like an address"); got != want {
+				w.Errorf("Join(%q) logged %d warnings, want %d", name, got, want)
+			}
+		})
+	}
+}
+
+func TestPanicInOnEventReachesTheDefaultLog(t *testing.T) {
+	var text lockedText
+	defer log.SetFlags(log.Flags()) // SetDefault redirects package log too
+	defer log.SetOutput(log.Writer())
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&text, nil)))
+
+	config := clustertest.Config{Node: func(c *membership.Config) {
+		c.Dir, c.OnEvent = "", func(transport.Event) { panic("faulty hook") }
+	}}
+	bubble(t, config, 3, func(w *world) {
+		if panics, lines := text.count("faulty hook"), text.count("\n"); panics != 3 || lines != 3 {
+			w.Errorf("the log has %d panics in %d lines, want only one from each node", panics, lines)
+		}
+	})
+}
