@@ -292,7 +292,7 @@ func entityPart(name string, parts ...string) packageRule {
 	const internal = "membership/entity/internal/"
 	r := packageRule{
 		dir:     internal + name,
-		may:     []string{"membership", "membership/internal/hostmeta", "hashring", "transport", "transport/genserver", "transport/wire"},
+		may:     []string{"membership", "membership/internal/hostmeta", "membership/internal/roster", "hashring", "transport", "transport/genserver", "transport/wire"},
 		testMay: []string{"membership/entity", "membership/entity/storetest", "membership/clustertest", "transport/transporttest", internal + "route"},
 	}
 	for _, part := range parts {

@@ -19,6 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -106,6 +107,9 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	}
 	log := c.Logger().With("kind", k.Name)
 	n := nodeOf(c)
+	if latest := roster.FromContext(ctx); latest != nil {
+		n.routes.Router(k.Name).FollowRoster(latest)
+	}
 	m, err := newMode(ctx, o, n, log)
 	if err != nil {
 		return nil, err

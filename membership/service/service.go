@@ -16,6 +16,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -174,6 +175,7 @@ func (s *service) startNode(ctx, life context.Context) (err error) {
 // startReplica joins the other replicas, and then starts the kinds.
 func (s *service) startReplica(ctx context.Context) error {
 	r := s.replica
+	r.noKinds = len(s.Kinds) == 0
 	if err := s.awaitStore(ctx, func() error { return r.enter(ctx) }); err != nil {
 		return err
 	}
@@ -195,7 +197,7 @@ func (s *service) startReplica(ctx context.Context) error {
 		defer cancel()
 		_ = s.node.WaitConverged(first) // the hosts may start later
 	}
-	if err := s.startHosts(ctx); err != nil {
+	if err := s.startHosts(roster.NewContext(ctx, &r.latest)); err != nil {
 		return err
 	}
 	for _, h := range s.hosts {

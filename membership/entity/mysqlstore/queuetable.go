@@ -110,18 +110,28 @@ func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row,
 
 // heldStatement returns the SELECT of the leases at the time now, or its union with that of the unleased messages.
 func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, args []any) {
-	args = []any{[]byte(q.Kind), now, now + q.Within.Microseconds()}
+	scope, scopeArgs := `kind = ?`, []any{[]byte(q.Kind)}
+	if len(q.Keys) > 0 {
+		scope += ` AND {key} IN ` + params(len(q.Keys))
+		for _, key := range q.Keys {
+			scopeArgs = append(scopeArgs, blob([]byte(key)))
+		}
+	}
+
+	args = append(args, scopeArgs...)
+	args = append(args, now, now+q.Within.Microseconds())
 	var ends []string
 	for _, end := range sqlbase.LeaseEnds(q.Within, now) {
 		ends = append(ends, `due BETWEEN ? AND ?`)
 		args = append(args, end, end+store.LeaseSpread)
 	}
-	leased := `SELECT ` + headerColumns + c.fromQueue("by_due", `kind = ? AND due > ? AND due <= ? AND attempts > 0 AND (`+strings.Join(ends, ` OR `)+`)`)
+	leased := `SELECT ` + headerColumns + c.fromQueue("by_due", scope+` AND due > ? AND due <= ? AND attempts > 0 AND (`+strings.Join(ends, ` OR `)+`)`)
 	if !q.Unleased {
 		return leased, args
 	}
-	unleased := `SELECT ` + headerColumns + c.fromQueue("by_age", `kind = ? AND alarm = 0 AND created BETWEEN ? AND ? AND due > ? AND attempts = 0`)
-	args = append(args, []byte(q.Kind), now-store.SendDelay.Microseconds(), now, now)
+	unleased := `SELECT ` + headerColumns + c.fromQueue("by_age", scope+` AND alarm = 0 AND created BETWEEN ? AND ? AND due > ? AND attempts = 0`)
+	args = append(args, scopeArgs...)
+	args = append(args, now-store.SendDelay.Microseconds(), now, now)
 	return `(` + leased + `) UNION ALL (` + unleased + `)`, args
 }
 

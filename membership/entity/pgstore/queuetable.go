@@ -76,9 +76,9 @@ func newTableStatements(fill func(string) string) tableStatements {
 			) AS lease, LATERAL (
 				SELECT * FROM {queue} WHERE ` + ofKind + ` AND due BETWEEN low AND low + $3::bigint * interval '1 microsecond' AND attempts > 0
 				ORDER BY due LIMIT (SELECT NULL::bigint)
-			) AS found WHERE due > now() AND due <= now() + $4::bigint * interval '1 microsecond'
+			) AS found WHERE due > now() AND due <= now() + $4::bigint * interval '1 microsecond' AND ` + ofHeldKeys + `
 			UNION ALL (
-				SELECT * FROM {queue} WHERE $5::boolean AND ` + ofKind + ` AND {messages} AND attempts = 0 AND due > now()
+				SELECT * FROM {queue} WHERE $5::boolean AND ` + ofKind + ` AND {messages} AND attempts = 0 AND due > now() AND ` + ofHeldKeys + `
 				AND created BETWEEN now() - $6::bigint * interval '1 microsecond' AND now() ORDER BY created LIMIT (SELECT NULL::bigint)
 			)`),
 
@@ -134,9 +134,12 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	return rows, now, wrap("list ready rows", err)
 }
 
+// ofHeldKeys is the condition for HeldQuery.Keys. The subqueries hide their number, so that one plan serves all.
+const ofHeldKeys = `((SELECT $7::text = '[]') OR key IN (SELECT decode(k, 'hex') FROM json_array_elements_text((SELECT $7::text::json)) AS k))`
+
 func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
 	rows, now, err := t.headers(ctx, t.sql.held, blob([]byte(q.Kind)), arrayText(store.LeaseOffsets(q.Within)), store.LeaseSpread,
-		q.Within.Microseconds(), q.Unleased, store.SendDelay.Microseconds())
+		q.Within.Microseconds(), q.Unleased, store.SendDelay.Microseconds(), sqlbase.HexList(q.Keys))
 	return rows, now, wrap("list held rows", err)
 }
 

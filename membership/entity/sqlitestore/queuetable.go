@@ -58,9 +58,9 @@ func newTableStatements(fill func(string) string) tableStatements {
 
 		// The unary plus keeps SQLite from reading the whole range up to ?5 in place of each narrow one.
 		held: fill(`SELECT ` + header + ` FROM (SELECT value AS low FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {due}
-			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0
+			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0 AND ` + ofHeldKeys + `
 			UNION ALL SELECT ` + header + ` FROM {queue} INDEXED BY {age}
-			WHERE ?6 AND kind = {kind} AND (method = x'') = 0 AND created BETWEEN ?7 AND ?4 AND due > ?4 AND attempts = 0`),
+			WHERE ?6 AND kind = {kind} AND (method = x'') = 0 AND created BETWEEN ?7 AND ?4 AND due > ?4 AND attempts = 0 AND ` + ofHeldKeys),
 
 		change: fill(`UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
 				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
@@ -105,10 +105,16 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
 }
 
+// ofHeldKeys is the condition for HeldQuery.Keys.
+const ofHeldKeys = `(?8 = '[]' OR lower(hex(key)) IN (SELECT value FROM json_each(?8)))`
+
 func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
 	now := now()
 	ends, _ := json.Marshal(sqlbase.LeaseEnds(q.Within, now)) // integers cannot fail
-	args := []any{[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(), q.Unleased, now - store.SendDelay.Microseconds()}
+	args := []any{
+		[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(),
+		q.Unleased, now - store.SendDelay.Microseconds(), sqlbase.HexList(q.Keys),
+	}
 	rows, err := query(ctx, t.Store, t.sql.held, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list held rows", err)
 }

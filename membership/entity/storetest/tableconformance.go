@@ -172,6 +172,9 @@ func checkHeld(s tableScript) {
 
 	r := s.held(store.HeldQuery{Within: within}, "first lease", "last lease", "message")[2]
 	s.want(r.ID == messageID(1) && r.Status == store.StatusRunning && r.StatusDue.Equal(r.Due) && len(r.Body) == 0, "Held: got the header %+v", r)
+	keys := []string{"failed", "last lease", "message", "\x00\xff'\""}
+	s.held(store.HeldQuery{Within: within, Keys: keys}, "last lease", "message")
+	s.held(store.HeldQuery{Within: within, Keys: keys, Unleased: true}, "last lease", "message")
 
 	// Only a recent message counts, so on a slow machine the time of the read decides.
 	s.send(message(3, "newest message"))

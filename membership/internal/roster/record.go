@@ -28,6 +28,7 @@ type Entry struct {
 	Beat  uint64            `json:"beat"`            // the version of the record that its last write replaced
 
 	NoNetwork bool `json:"no_network,omitempty"` // it joins no ring, and that is not a fault
+	NoHosts   bool `json:"no_hosts,omitempty"`   // it lists no kinds because it has none, not because it starts or drains
 
 	stored json.RawMessage // as it was read, with the fields of later releases
 }
@@ -36,10 +37,14 @@ type Entry struct {
 type Record struct {
 	Entries []Entry
 
-	fields map[string]json.RawMessage // as they were read
+	erasures map[string]uint64          // by kind
+	fields   map[string]json.RawMessage // as they were read
 }
 
-const entriesField = "entries"
+const (
+	entriesField  = "entries"
+	erasuresField = "erasures"
+)
 
 // Parse decodes a record. It skips the parts that are damaged: an error would block every start, and
 // each running process restores its entry with its next beat.
@@ -48,6 +53,7 @@ func Parse(data []byte) (r Record) {
 	if json.Unmarshal(data, &r.fields) != nil || json.Unmarshal(r.fields[entriesField], &list) != nil {
 		return r
 	}
+	_ = json.Unmarshal(r.fields[erasuresField], &r.erasures) // any change of a count only causes reads
 	for _, stored := range list {
 		e := Entry{stored: stored}
 		if json.Unmarshal(stored, &e) == nil && e.ID != "" && r.Index(e.ID) < 0 {
@@ -70,8 +76,28 @@ func (r Record) Marshal() []byte {
 	fields := make(map[string]json.RawMessage)
 	maps.Copy(fields, r.fields)
 	fields[entriesField], _ = json.Marshal(list)
+	if len(r.erasures) > 0 {
+		fields[erasuresField], _ = json.Marshal(r.erasures)
+	}
 	data, _ := json.Marshal(fields)
 	return data
+}
+
+// Erasures returns a number that changes when an operator has erased a key of a kind without reaching its host.
+func (r Record) Erasures(kind string) uint64 { return r.erasures[kind] }
+
+// CountErasure changes the result of [Record.Erasures].
+func (r *Record) CountErasure(kind string) {
+	if r.erasures == nil {
+		r.erasures = make(map[string]uint64)
+	}
+	r.erasures[kind]++
+}
+
+// HasNoHosts reports whether a process has declared that it hosts no kind.
+func (r Record) HasNoHosts(id string) bool {
+	i := r.Index(id)
+	return i >= 0 && r.Entries[i].NoHosts
 }
 
 // Index returns the position of an ID, or -1.

@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 )
 
 // keepAllRequests takes the place of the kind's KeepRequests, which only its hosts know. It shortens no ID's life.
@@ -34,12 +35,39 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 	// A replica may still have the state or the rows. An empty record counts too, because an earlier erasure may
 	// have failed at this step.
 	if err == nil && e.existed && d.Queue != nil {
-		err = d.recall(ctx, q.Kind)
+		err = d.announceErasure(ctx, q.Kind)
 	}
 	if err == nil && d.Queue != nil {
 		err = d.Queue.PruneErrors(ctx)
 	}
 	return Reply{Count: e.count}, err
+}
+
+// announceErasure makes the replicas load the states of a kind again. The recall reaches their next jobs. Calls
+// read no pause, so the news for them travels in the record that each replica reads for its heartbeat.
+func (d Direct) announceErasure(ctx context.Context, kind string) error {
+	var backoff flow.Backoff
+	err := d.countErasure(ctx, kind)
+	for errors.Is(err, protocol.ErrConflict) && backoff.Wait(ctx, flow.PollMax, nil) {
+		err = d.countErasure(ctx, kind)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: the key is erased, but a replica may still pass its state to a handler: %v", protocol.ErrIncomplete, err)
+	}
+	return d.recall(ctx, kind)
+}
+
+func (d Direct) countErasure(ctx context.Context, kind string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*store.TimeoutOf(d.Records)) // for a read and a write
+	defer cancel()
+	stored, err := d.Records.Fetch(ctx, roster.Key)
+	replicas := roster.Parse(stored.State)
+	if err != nil || len(replicas.Entries) == 0 {
+		return err
+	}
+	replicas.CountErasure(kind)
+	_, err = d.Records.Commit(ctx, store.Commit{Key: roster.Key, Old: stored.Version, State: replicas.Marshal()})
+	return err
 }
 
 // An erasure holds the results of the attempts to erase one key.

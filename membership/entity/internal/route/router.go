@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -22,7 +23,8 @@ type Router struct {
 	invalid    error // the fault in kind, if any
 	intercepts bool  // the node has outgoing interceptors
 	calls      openCalls
-	starter    atomic.Pointer[Starter] // of the local host, if there is one
+	starter    atomic.Pointer[Starter]       // of the local host, if there is one
+	roster     atomic.Pointer[roster.Latest] // nil unless a replica has started that host
 
 	placement atomic.Pointer[Placement]
 	mu        sync.Mutex // held while placement is recomputed
@@ -51,7 +53,7 @@ func (r *Router) Placement() *Placement {
 	defer r.mu.Unlock()
 	p := r.placement.Load()
 	if p == nil || p.Stale() {
-		p = newPlacement(r.cluster, r.kind, p)
+		p = newPlacement(r.cluster, r.kind, r.lastRoster(), p)
 		r.placement.Store(p)
 	}
 	return p

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 )
 
 // This file describes the processes outside the ring that write a kind's keys.
@@ -12,8 +13,20 @@ import (
 func (r *Router) Separated() bool { return r.Placement().Separated }
 
 // ForeignWrites implements commit.Writers. The last separated replica leaves stale states behind when it stops
-// or joins the ring.
-func (r *Router) ForeignWrites() uint64 { return r.Placement().reunions }
+// or joins the ring, and so does an erasure through the store.
+func (r *Router) ForeignWrites() uint64 {
+	return r.Placement().reunions + r.lastRoster().Erasures(r.kind)
+}
+
+// FollowRoster gives the router the readings of its replica's heartbeats.
+func (r *Router) FollowRoster(l *roster.Latest) { r.roster.Store(l) }
+
+func (r *Router) lastRoster() roster.Record {
+	if l := r.roster.Load(); l != nil {
+		return *l.Load()
+	}
+	return roster.Record{}
+}
 
 // countReunions returns the reunions of p, which follows last. That may be nil.
 func countReunions(last, p *Placement) uint64 {
@@ -27,10 +40,10 @@ func countReunions(last, p *Placement) uint64 {
 }
 
 // hasSeparatedHost reports whether a replica outside the node's ring may be running the handlers of a kind.
-func hasSeparatedHost(c *membership.Cluster, kind string) bool {
+func hasSeparatedHost(c *membership.Cluster, kind string, replicas roster.Record) bool {
 	return slices.ContainsFunc(c.Separated(), func(r membership.Replica) bool {
-		// A replica lists no kinds while it starts or drains.
-		mayHost := len(r.Kinds) == 0 || slices.Contains(r.Kinds, kind)
+		startsOrDrains := len(r.Kinds) == 0 && !replicas.HasNoHosts(r.ID)
+		mayHost := startsOrDrains || slices.Contains(r.Kinds, kind)
 		// A former member has left or died, unless it keeps renewing its registration.
 		mayRun := r.Unreachable || len(c.Why(r.ID).Operations) == 0
 		return mayHost && mayRun

@@ -2,6 +2,8 @@ package sqlbase
 
 import (
 	"context"
+	"encoding/hex"
+	"encoding/json"
 	"math"
 	"slices"
 	"time"
@@ -45,4 +47,14 @@ func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]
 			return claimed, err
 		}
 	}
+}
+
+// HexList returns a JSON array of keys in hexadecimal, because a key need not be valid text.
+func HexList(keys []string) string {
+	encoded := make([]string, len(keys))
+	for i, key := range keys {
+		encoded[i] = hex.EncodeToString([]byte(key))
+	}
+	list, _ := json.Marshal(encoded) // strings cannot fail
+	return string(list)
 }

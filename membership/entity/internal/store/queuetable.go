@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 )
 
@@ -84,6 +85,9 @@ func (q ReadyQuery) Select(rows []Row) (selected []Row) {
 	return selected[:min(len(selected), max(q.Limit, 0))]
 }
 
+// MaxHeldKeys limits the keys of one [HeldQuery].
+const MaxHeldKeys = 256
+
 // A HeldQuery selects the rows that hosts may be running, for [QueueTable.Held].
 type HeldQuery struct {
 	Kind   string
@@ -91,11 +95,15 @@ type HeldQuery struct {
 
 	// Unleased adds the messages that were sent less than [SendDelay] ago. Their owners run them without a lease.
 	Unleased bool
+
+	// Keys, unless it is empty, omits the rows of all other keys.
+	Keys []string
 }
 
 // Matches reports whether q selects a row of its kind at the store's time now.
 func (q HeldQuery) Matches(r *Row, now time.Time) bool {
-	if !r.Due.After(now) {
+	otherKey := len(q.Keys) > 0 && !slices.Contains(q.Keys, r.Key)
+	if otherKey || !r.Due.After(now) {
 		return false
 	}
 	if r.Attempts > 0 {

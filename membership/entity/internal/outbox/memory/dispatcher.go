@@ -180,7 +180,6 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	if err != nil && !d.IsAlarm() {
 		x.messageFailed(d, took, err)
 	} else {
-		x.LogFailure(&d.Message, err)
 		x.mu.Lock()
 		x.finishLocked(d, took, err)
 		x.removeLocked(d)
@@ -207,9 +206,11 @@ func (x *Dispatcher) returnAlarm(d *Delivery) {
 		failures++
 	}
 	if d.Err == nil || !policy.Parks(d.Err, failures, x.MaxAttempts) {
+		x.LogFailure(&d.Message, d.Err)
 		x.Schedule.Postpone(d.alarm, d.Err)
 		return
 	}
+	x.ReportFailure(&d.Message, d.Err)
 	if x.Schedule.Park(d.alarm, failures) {
 		x.LogParked(&store.Message{Key: d.Key, Attempts: failures}, "")
 	}

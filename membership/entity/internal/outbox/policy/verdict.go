@@ -8,6 +8,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// maxEarlyDelay limits the delay of an alarm that the store has offered before its time. The host's clock may be
+// the wrong one, and may soon be corrected.
+const maxEarlyDelay = time.Minute
+
 // An Attempt is a delivery that has not consumed its stored row.
 type Attempt struct {
 	Err   error
@@ -39,7 +43,7 @@ func Judge(a Attempt) Verdict {
 	case outcome == Postponed:
 		return postpone(a)
 	case outcome == Succeeded:
-		return Verdict{Delay: a.Early, Failures: a.Failures}
+		return Verdict{Delay: min(a.Early, maxEarlyDelay), Failures: a.Failures}
 	case outcome == Failed:
 		v = Verdict{Status: store.StatusFailed, Delay: StoreDelay(a.Failures + 1), Failures: a.Failures + 1}
 	case ReceiverCrashed(a.Err):

@@ -24,6 +24,7 @@ func TestJudge(t *testing.T) {
 		{"the last failure", attempt{Err: failed, MaxAttempts: 1}, verdict{Status: store.StatusParked, Failures: 1}},
 		{"a lowered limit", attempt{Err: protocol.ErrExhausted, Failures: 5}, verdict{Status: store.StatusParked, Failures: 5}},
 		{"a postponement", attempt{Err: protocol.RetryAfter(time.Hour), MaxAttempts: 1}, verdict{Status: store.StatusPostponed, Delay: time.Hour, Punctual: true}},
+		{"an alarm at a host whose clock is far behind", attempt{Early: time.Hour}, verdict{Delay: time.Minute}},
 		{"an early alarm", attempt{Early: time.Minute}, verdict{Delay: time.Minute}},
 		{"a lasting fault", attempt{Err: protocol.ErrStore, Blocked: time.Hour}, verdict{Status: store.StatusBlocked, Delay: 20 * time.Second}},
 		{"a fault clears no suspect", attempt{Err: protocol.ErrStore, Crashes: 1}, verdict{Status: store.StatusBlocked, Delay: time.Second, Crashes: 1}},

@@ -28,7 +28,7 @@
 //	running   a fault of the host               blocked; attempt refunded
 //	running   the host returns it unstarted     as before, and ready
 //	running   its lease expires                 crashed; parked at the fourth crash
-//	any       an operator's retry               waiting, due now, without attempts
+//	any other an operator's retry               waiting, due now, without attempts
 //
 // A lease is a Due in the future, which the host renews. Every change is conditional on the row's Due and
 // attempts, so hosts that disagree about a key's owner cannot both hold a row. Leases only save work: the
@@ -71,7 +71,7 @@
 // [Scheduler.AdmitUpdate]. So that they do not starve, a replica runs a key's rows only for a turn of one row or one
 // second, whichever is longer. Then the key rests: the replicas lease none of its rows for a moment.
 //
-// Like leases, holds only save work. A look that fails finds none.
+// Like leases, holds only save work. A look that fails changes no hold, until looks have failed for a lease's term.
 //
 // # Concurrency
 //

@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // This file shares a key between its rows and its calls, among separated replicas.
@@ -29,7 +30,7 @@ func (s *Scheduler) Contention() (epoch uint64, separated bool) {
 }
 
 // AdmitUpdate returns protocol.ErrHeld while a separated replica runs a row of key. The caller sets loaded
-// if it has loaded the state since its last admission.
+// if it has loaded the state since its last admission. If the leases cannot be read, the error wraps ErrStore.
 //
 // Suppose that replica A leases a row, changes the key's version, and starts the handler. If this replica
 // loaded the state before that change, its update conflicts, and A is unharmed. If it loaded the state
@@ -37,11 +38,14 @@ func (s *Scheduler) Contention() (epoch uint64, separated bool) {
 // before the load, so a look that begins now finds it. Only a newly loaded state therefore needs a new
 // look; for any other, a recent one is enough.
 func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) error {
-	if !s.awaitLook(ctx, loaded) {
+	if !s.awaitLook(ctx, key, loaded) {
 		return protocol.ErrRetry
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.holds.failure != nil {
+		return store.ReadError(s.holds.failure)
+	}
 	if s.holds.byKey[key].StopsCalls() {
 		return protocol.ErrHeld
 	}
@@ -79,8 +83,8 @@ func (s *Scheduler) watchUpdateLocked(key string) {
 }
 
 // awaitLook waits for the result of askForLook, and reports false if ctx or the host has ended first.
-func (s *Scheduler) awaitLook(ctx context.Context, force bool) bool {
-	looked := s.askForLook(force)
+func (s *Scheduler) awaitLook(ctx context.Context, key string, force bool) bool {
+	looked := s.askForLook(key, force)
 	if looked == nil {
 		return true
 	}
@@ -96,14 +100,16 @@ func (s *Scheduler) awaitLook(ctx context.Context, force bool) bool {
 }
 
 // askForLook returns a channel that is closed after the next look, which concurrent calls share. Unless force is
-// set, it returns nil if the last look is recent.
-func (s *Scheduler) askForLook(force bool) <-chan struct{} {
+// set, it returns nil if the last look at key is recent.
+func (s *Scheduler) askForLook(key string, force bool) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.holds
-	if !force && time.Since(h.looked) < lookLife {
+	recent := time.Since(h.looked) < lookLife || time.Since(h.checked) < lookLife && h.covered.has(key)
+	if recent && !force {
 		return nil
 	}
+	h.called[key] = time.Now()
 	if h.asked == nil {
 		h.asked = make(chan struct{})
 		s.config.Schedule.Wake()
