@@ -52,10 +52,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox
 	h.scheduler = parts.scheduler
-	h.pause.Recalled = func() {
-		parts.commits.Doubt() // the operator may have erased a key
-		h.scheduler.Recall()
-	}
+	h.pause.Recalled = parts.recall
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
 		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Tasks: h.scheduler, Profile: h.profile,

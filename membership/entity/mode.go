@@ -56,6 +56,12 @@ type modeParts struct {
 	states      admin.States
 }
 
+// recall follows a deletion by an operator who could not reach the host. That may have included a state.
+func (p modeParts) recall() {
+	p.commits.Doubt()
+	p.scheduler.Recall()
+}
+
 // newMode chooses the mode of a kind.
 func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, error) {
 	if o.store.Store == nil {

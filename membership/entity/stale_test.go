@@ -65,7 +65,7 @@ func TestLastReplicaDoubtsTheStatesOfItsSeparation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSeparatedKind(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				b.updateThroughAll("k", 3, 100*time.Millisecond)
-				b.Node("n1").ReportReplicas(nil)
+				b.Node("n1").ReportRegistry(nil, nil)
 				elapse(gap)
 
 				var j journal
