@@ -47,18 +47,19 @@ func slowJobsTrial(n, hosts int, ratio float64) trial {
 	// Jobs of equal length would end together, and so form ideal batches.
 	sleep := func(j job) { time.Sleep(time.Duration(40+j.Index*8%21) * time.Millisecond) }
 	return t.againstRiver(func(b *testbed, start queueStarter) (outcome, error) {
-		return timeBacklog(b, start, workers{hosts: hosts, limit: concurrency / hosts, handle: sleep}, n)
+		return timeBacklog(b, start, workers{hosts: hosts, limit: concurrency / hosts, handle: sleep}, warmUpJobs*hosts, n)
 	})
 }
 
 func noOpTrial(n, hosts int, goals ...goal) trial {
 	t := trial{
 		name:   fmt.Sprintf("no-op jobs, hosts %d", hosts),
-		method: fmt.Sprintf("a backlog of %d jobs with distinct keys; River has a fetch cooldown of %v, and %d workers per host", n, riverCooldown, riverWorkers),
+		method: fmt.Sprintf("a backlog of %d jobs with distinct keys, after an equal one as a warm-up; River has a fetch cooldown of %v, and %d workers per host", n, riverCooldown, riverWorkers),
 		goals:  append(goals, goal{metric: statementsSent}, goal{metric: totalTime}),
 	}
 	return t.againstRiver(func(b *testbed, start queueStarter) (outcome, error) {
-		return timeBacklog(b, start, workers{hosts: hosts, handle: func(job) {}}, n)
+		// Only a full backlog fills the pools. After a few jobs, the sample would partly measure connecting.
+		return timeBacklog(b, start, workers{hosts: hosts, handle: func(job) {}}, n, n)
 	})
 }
 
@@ -110,7 +111,7 @@ func timeBulk(b *testbed, start queueStarter, n int) (outcome, error) {
 
 // timeStarts measures the latency of n jobs that arrive one at a time.
 func timeStarts(b *testbed, start queueStarter, w workers, n int) (outcome, error) {
-	q, err := startWarm(b, start, w, n)
+	q, err := startWarm(b, start, w, warmUpJobs*w.hosts, n)
 	if err != nil {
 		return nil, err
 	}
@@ -132,8 +133,8 @@ func timeStarts(b *testbed, start queueStarter, w workers, n int) (outcome, erro
 }
 
 // timeBacklog measures n jobs that are committed at once, from that commit until they are done.
-func timeBacklog(b *testbed, start queueStarter, w workers, n int) (outcome, error) {
-	q, err := startWarm(b, start, w, n)
+func timeBacklog(b *testbed, start queueStarter, w workers, warmUp, n int) (outcome, error) {
+	q, err := startWarm(b, start, w, warmUp, n)
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +201,8 @@ type warmQueue struct {
 	runs chan time.Time // receives the end of each job's first run
 }
 
-func startWarm(b *testbed, start queueStarter, w workers, n int) (q warmQueue, err error) {
-	all := newJobs(n + warmUpJobs*w.hosts)
+func startWarm(b *testbed, start queueStarter, w workers, warmUp, n int) (q warmQueue, err error) {
+	all := newJobs(n + warmUp)
 	runs := make(chan time.Time, len(all))
 	first := make([]sync.Once, len(all)) // a handler may run again
 	handle := w.handle

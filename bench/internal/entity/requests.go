@@ -5,6 +5,7 @@ import (
 	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 )
 
@@ -25,7 +26,7 @@ func requestTrials(quick bool) []trial {
 			goal{serverTime, maxRatio, 0.5}, goal{metric: walWritten}),
 		requests{keys: 1, callers: 1, calls: 50, data: large, withID: true}.trial("100 kB state, unchanged",
 			"each call has a request ID, so it must commit",
-			goal{walWritten, maxValue, 3}),
+			goal{walWritten, maxValue, 3}, goal{totalTime, maxRatio, 3.5}),
 	}
 }
 
@@ -56,7 +57,9 @@ func (r requests) idTrial(goals ...goal) trial {
 }
 
 func (r requests) trial(name, method string, goals ...goal) trial {
-	goals = append(goals, goal{metric: totalTime})
+	if !slices.ContainsFunc(goals, func(g goal) bool { return g.metric == totalTime }) {
+		goals = append(goals, goal{metric: totalTime})
+	}
 	return trial{name: name, method: method, goals: goals, rival: "SQL", ours: r.onEntities, theirs: r.onSQL}
 }
 
