@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/jackc/pgx/v5"
 )
@@ -94,4 +95,18 @@ func TestPostgresMigrations(t *testing.T) {
 		execute(t, owner, `GRANT SELECT, INSERT, UPDATE, DELETE ON shop.clusterluck_entities_requests TO app`)
 		must(t, pgstore.Migrate(t.Context(), app, c))
 	})
+}
+
+func TestPostgresStoreAdminReportsAMissingMigration(t *testing.T) {
+	db, c := newServer(t).open(t), newTable()
+	must(t, greet.Enqueue(t.Context(), openTx(t, db, c), "key", "hello"))
+	for _, missing := range []bool{false, true} {
+		if missing {
+			execute(t, db, `DROP TABLE `+c.Table+`_requests`)
+		}
+		kinds, err := entity.StoreAdmin{Store: openTx(t, db, c)}.Stats(t.Context())
+		if err != nil || len(kinds) != 1 || kinds[0].NoRequestTable != missing {
+			t.Errorf("got %+v and error %v, want one kind with NoRequestTable %t", kinds, err, missing)
+		}
+	}
 }

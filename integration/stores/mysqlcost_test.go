@@ -5,6 +5,7 @@ package stores_test
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -87,16 +88,36 @@ func TestMySQLRowsReadBesideABacklog(t *testing.T) {
 			WITH RECURSIVE n (j) AS (SELECT 0 UNION ALL SELECT j + 1 FROM n WHERE j < 499)
 			SELECT LPAD(i, 32, '0'), home, kind, q.key, alarm, method, size, body, 0, created, due + i, pos
 			FROM clusterluck_entities_queue q, (SELECT a.j * 500 + b.j AS i FROM n a, n b) numbers WHERE i < %d`, "`key`", hotRows)
-		status := map[bool]string{false: "performance_schema", true: "information_schema"}[s.mariaDB] + ".session_status"
-		total := func() (n int) {
-			must(t, db.QueryRow(`SELECT CAST(SUM(variable_value) AS SIGNED) FROM `+status+`
-				WHERE variable_name LIKE 'Handler_read%' OR variable_name = 'Handler_icp_attempts'`).Scan(&n))
-			return n
-		}
-		checkPagesBesideBacklog(t, mysqlTable(t, db, ""), db, multiply, func(f func()) int {
-			first, before := total(), total()
-			f()
-			return total() - before - (before - first) // the count reads rows too
-		})
+		checkPagesBesideBacklog(t, mysqlTable(t, db, ""), db, multiply, s.rowCounter(t, db))
 	})
+}
+
+func TestMySQLCostOfCounts(t *testing.T) {
+	eachMySQL(t, func(t *testing.T, s *mysqlServer) {
+		db := s.open(t)
+		db.SetMaxOpenConns(1)
+		grow := func(first, last int) {
+			execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, home, kind, %s, alarm, method, size, body, attempts, created, due)
+				WITH RECURSIVE n (j) AS (SELECT 0 UNION ALL SELECT j + 1 FROM n WHERE j < 799)
+				SELECT LPAD(i, 32, '0'), 'home', 'kind', 'key', 0, 'm', 0, '', 0, i, i
+				FROM (SELECT a.j * 800 + b.j AS i FROM n a, n b) numbers WHERE i BETWEEN %d AND %d ORDER BY i`, "`key`", first, last))
+		}
+		checkCostOfCounts(t, mysqlTable(t, db, ""), grow, s.rowCounter(t, db))
+	})
+}
+
+// rowCounter returns a function that counts the rows and index entries that its argument reads. The pool must have
+// one connection.
+func (s *mysqlServer) rowCounter(t *testing.T, db *sql.DB) func(func()) int {
+	status := map[bool]string{false: "performance_schema", true: "information_schema"}[s.mariaDB] + ".session_status"
+	total := func() (n int) {
+		must(t, db.QueryRow(`SELECT CAST(SUM(variable_value) AS SIGNED) FROM `+status+`
+			WHERE variable_name LIKE 'Handler_read%' OR variable_name = 'Handler_icp_attempts'`).Scan(&n))
+		return n
+	}
+	return func(f func()) int {
+		first, before := total(), total()
+		f()
+		return total() - before - (before - first) // the count reads rows too
+	}
 }

@@ -218,3 +218,22 @@ func TestPostgresLockedQueueDoesNotBlockOtherWrites(t *testing.T) {
 		t.Errorf("a write that does not use the queue failed: %v", err)
 	}
 }
+
+func TestPostgresCostOfCounts(t *testing.T) {
+	s := newServer(t)
+	for _, analyzed := range []bool{false, true} {
+		db, c := s.open(t), newTable()
+		db.SetMaxOpenConns(1)
+		store, queue := openTx(t, db, c), c.Table+"_queue"
+		execute(t, db, `ALTER TABLE `+queue+` SET (autovacuum_enabled = off)`)
+		grow := func(first, last int) {
+			execute(t, db, fmt.Sprintf(`INSERT INTO %s (id, kind, key, method, body, created, due)
+				SELECT lpad(i::text, 32, '0'), 'kind', 'key', 'm', '', at, at
+				FROM generate_series(%d, %d) AS i, to_timestamp(i) AS at`, queue, first, last))
+			if analyzed {
+				execute(t, db, `ANALYZE `+queue)
+			}
+		}
+		checkCostOfCounts(t, store, grow, func(f func()) int { return entriesRead(t, db, queue, f) })
+	}
+}

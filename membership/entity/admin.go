@@ -149,10 +149,14 @@ func (a Admin) Top(ctx context.Context, kind string, limit int) ([]KeyLoad, erro
 	return loads, err
 }
 
-// Pending returns the limit oldest undelivered messages and late alarms that the statistics of a
-// kind count. In store mode these are the messages to the kind, and the Store must be a
+// Pending returns up to limit of the undelivered messages and late alarms that the statistics of a
+// kind count, the oldest first. In store mode these are the messages to the kind, and the Store must be a
 // [QueueAdmin]. In memory mode they are the messages from the kind. The result can be incomplete,
 // as that of [Admin.Top].
+//
+// If there are more, it prefers the oldest and the newest of the parked and failing rows, then the oldest
+// waiting ones, and then postponed ones. Through a custom store, a message behind the oldest rows has the
+// Method "?" and no Request.
 func (a Admin) Pending(ctx context.Context, kind string, limit int) ([]Pending, error) {
 	return a.listQueue(ctx, admin.PendingEvent, kind, limit)
 }

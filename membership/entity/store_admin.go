@@ -28,7 +28,7 @@ type StoreAdmin struct {
 var errNilStore = fmt.Errorf("%w: nil Store", ErrConfig)
 
 // Stats returns the kinds that have rows in the queue, a registered replica or a pause, sorted by name.
-// It sets Kind, Store, Paused, Replicas, and the fields that describe the queue.
+// It sets Kind, Store, Paused, Replicas, NoRequestTable, and the fields that describe the queue.
 func (a StoreAdmin) Stats(ctx context.Context) ([]Stats, error) {
 	kinds, err := a.kinds(ctx)
 	if err != nil {
@@ -195,6 +195,7 @@ func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
 			return Stats{}, err
 		}
 	}
+	s.NoRequestTable = d.Requests.Missing()
 	s.Replicas, err = a.replicas(ctx, kind)
 	return s, err
 }

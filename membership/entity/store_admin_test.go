@@ -43,6 +43,25 @@ func TestStoreAdminAgreesWithTheHosts(t *testing.T) {
 	})
 }
 
+func TestShortListingHasTheNewestFailure(t *testing.T) {
+	withPaths(t, 2, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank, s *faultyStore) {
+		b.failByKey()
+		for _, key := range []string{"first", "second", "third", "fourth", "today"} {
+			b.enqueueEach(1, key)
+			elapse(5 * time.Second)
+		}
+		all := testenv.Must(b.operator("n1").Pending(t.Context(), "account", 10))
+		want := []entity.Pending{all[0], all[4]}
+		for name, list := range map[string]func(context.Context, string, int) ([]entity.Pending, error){
+			"hosts": b.operator("n1").Pending, "store": entity.StoreAdmin{Store: s}.Pending,
+		} {
+			if got := testenv.Must(list(t.Context(), "account", 2)); !reflect.DeepEqual(got, want) {
+				t.Errorf("through the %s: got\n%+v\nwant\n%+v", name, got, want)
+			}
+		}
+	})
+}
+
 func TestStoreAdminRefusals(t *testing.T) {
 	sealed := storetest.NewMemory()
 	testenv.Must(sealed.Swap(t.Context(), "$store", "id", 0, []byte("sealed/ABCDEFGH")))

@@ -24,7 +24,7 @@ func (s *Store) bind(ctx context.Context) (err error) {
 }
 
 // A shardedQueue implements [store.QueueTable] and [store.Finder]. Scheduled, Ready, Held and Change omit the rows
-// of a shard that is down, unless all are. List, Measure and Find fail then.
+// of a shard that is down, unless all are. The other reads fail then.
 type shardedQueue struct{ *Store }
 
 // The columns of [sqlbase.ScanRow].
@@ -52,17 +52,23 @@ func (t shardedQueue) Check(ctx context.Context) (lacks string, err error) {
 }
 
 func (t shardedQueue) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
+	pages, err := askLive(ctx, t.shards, rowsByDue(headerColumns, "by_pos", `kind = ? AND pos = -1`, q))
+	rows, now := merge(pages, sqlbase.ScheduledOrder(q), q.Limit)
+	return rows, now, wrap("list scheduled rows", err)
+}
+
+// rowsByDue returns an operation that reads the range of q from an index whose last column is due. The prefix
+// is the condition on the other columns, with the kind as its argument.
+func rowsByDue(columns, index, prefix string, q store.ScheduledQuery) operation[rowPage] {
 	order := ` ORDER BY due`
 	if q.Newest {
 		order += ` DESC`
 	}
-	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
-		from := c.fromQueue("by_pos", `kind = ? AND pos = -1 AND due >= ? AND due <= ?`)
-		return query(c, sqlbase.ScanRow, `SELECT `+headerColumns+from+order+` LIMIT ?`,
+	return paging(func(c conn, now int64) ([]store.Row, error) {
+		from := c.fromQueue(index, prefix+` AND due >= ? AND due <= ?`)
+		return query(c, sqlbase.ScanRow, `SELECT `+columns+from+order+` LIMIT ?`,
 			[]byte(q.Kind), q.From.UnixMicro(), now+q.Within.Microseconds(), max(q.Limit, 0))
-	}))
-	rows, now := merge(pages, sqlbase.ScheduledOrder(q), q.Limit)
-	return rows, now, wrap("list scheduled rows", err)
+	})
 }
 
 func (t shardedQueue) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
@@ -262,27 +268,33 @@ func (t shardedQueue) List(ctx context.Context, kind string, limit int) ([]store
 		return nil, wrap("pending", err)
 	}
 	headers, _ := merge(pages, sqlbase.CreatedOrder, limit)
+	return t.Complete(ctx, headers)
+}
+
+func (t shardedQueue) Window(ctx context.Context, q store.WindowQuery) ([]store.Row, time.Time, error) {
+	columns := headerColumns
+	if q.Errors {
+		columns = errorColumns
+	}
+	pages, err := askAll(ctx, t.shards, rowsByDue(columns, "by_due", `kind = ?`, q.ScheduledQuery))
+	rows, now := merge(pages, sqlbase.ScheduledOrder(q.ScheduledQuery), q.Limit)
+	return rows, now, wrap("list rows", err)
+}
+
+// Complete keeps the order of the headers.
+func (t shardedQueue) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
 	rows, err := read(ctx, t.shards.all()[0], func(c conn) ([]store.Row, error) {
 		return c.withBodies(headers, func(string) bool { return true })
 	})
-	return rows, wrap("pending", err)
+	return rows, wrap("read rows", err)
 }
 
 func (t shardedQueue) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
-	tally := func(op operation[rowPage], n int) error {
-		pages, err := askAll(ctx, t.shards, op)
-		for _, p := range pages {
-			for _, r := range p.rows {
-				sqlbase.Tally(&b, r, n, p.now)
-			}
+	pages, err := askAll(ctx, t.shards, oldestRows(tallyColumns, kind, sqlbase.MaxCount))
+	for _, p := range pages {
+		for _, r := range p.rows {
+			b.Add(store.Decode(r), 1, p.now)
 		}
-		return err
-	}
-	err := tally(oldestRows(tallyColumns, kind, sqlbase.MaxCount), 1)
-	if err == nil && b.Messages+b.LateAlarms+b.Parked >= sqlbase.MaxCount {
-		err = tally(paging(func(c conn, _ int64) ([]store.Row, error) {
-			return query(c, sqlbase.ScanRow, `SELECT `+tallyColumns+c.fromQueue("by_due", `kind = ?`)+` ORDER BY due LIMIT 1`, []byte(kind))
-		}), 0)
 	}
 	return b, wrap("backlog", err)
 }

@@ -29,7 +29,10 @@ func (s *TxStore) bind(ctx context.Context) (err error) {
 type queueTable struct{ *TxStore }
 
 // tableStatements holds the SQL of a [queueTable].
-type tableStatements struct{ oldestScheduled, newestScheduled, ready, held, change, list, measure, find string }
+type tableStatements struct {
+	oldestScheduled, newestScheduled, ready, held, change     string
+	list, oldestWindow, newestWindow, complete, measure, find string
+}
 
 // rowColumns returns the columns of [sqlbase.ScanRow] for a row named q.
 func rowColumns(lastError, body string) string {
@@ -48,16 +51,21 @@ func newTableStatements(fill func(string) string) tableStatements {
 	// The planner cannot see these limits, so it reads the index in order even if it expects few rows.
 	const limit = ` LIMIT (SELECT $3::bigint)`
 
-	// headers adds a row without an ID, whose due is the server's time.
-	headers := func(rows string) string {
-		return fill(`SELECT ` + rowColumns("NULL::text", "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
+	// withTime adds a row without an ID, whose due is the server's time.
+	withTime := func(lastError, rows string) string {
+		return fill(`SELECT ` + rowColumns(lastError, "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
 			UNION ALL SELECT '', '', '', '', 0, 0, ` + micros("now()") + `, 0, 0, NULL, NULL, 0::smallint, NULL, NULL`)
 	}
+	headers := func(rows string) string { return withTime("NULL::text", rows) }
+	const window = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND due >= coalesce($2::text::timestamptz, '-infinity')
+		AND due <= now() + $4::bigint * interval '1 microsecond' ORDER BY due`
+	const windowError = `CASE WHEN $5::boolean THEN q.last_error END`
+	const byID = ` FROM {queue} AS q WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`
 	const scheduled = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos = -1 AND ` + from + `
 		AND ` + due + ` <= (now() + $4::bigint * interval '1 microsecond') AT TIME ZONE 'UTC' ORDER BY ` + due
 	const oldest = `
-		(SELECT *, 1 AS n FROM {queue} WHERE ` + ofKind + ` AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
-		(SELECT *, 1 FROM {queue} WHERE ` + ofKind + ` AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
+		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
+		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
 	const newDue = `coalesce(c.due, ` + markedDue + `)`
 
 	return tableStatements{
@@ -93,14 +101,16 @@ func newTableStatements(fill func(string) string) tableStatements {
 			WHERE ` + changeApplies() + ` AND (q.pos = -1 OR c.if_scheduled IS NULL)
 			RETURNING ` + rowColumns("NULL::text", "CASE WHEN c.with_body THEN q.body END")),
 
-		list: fill(`SELECT ` + rowColumns("q.last_error", "q.body") + ` FROM (` + oldest + `) AS q WHERE {replan} ORDER BY q.created LIMIT $2`),
-		find: fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + ` FROM {queue} AS q
-			WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`),
+		list:         fill(`SELECT ` + rowColumns("q.last_error", "q.body") + ` FROM (` + oldest + `) AS q WHERE {replan} ORDER BY q.created LIMIT $2`),
+		oldestWindow: withTime(windowError, window+limit),
+		newestWindow: withTime(windowError, window+` DESC`+limit),
+		complete:     fill(`SELECT ` + rowColumns("q.last_error", "q.body") + byID),
+		find:         fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + byID),
 
 		// The rows of a group age by the same rule. The last term separates those that store.Parked accepts.
 		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
-				` + micros("min(created)") + `, ` + micros("min(due)") + `, sum(n), ` + micros("now()") + `
-			FROM (` + oldest + ` UNION ALL (SELECT *, 0 FROM {queue} WHERE ` + ofKind + ` ORDER BY due LIMIT 1)) AS q
+				` + micros("min(created)") + `, ` + micros("min(due)") + `, count(*), ` + micros("now()") + `
+			FROM (` + oldest + `) AS q
 			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '` + strconv.Itoa(int(store.ParkedBeyond/time.Hour)) + ` hours'`),
 	}
 }
@@ -211,6 +221,21 @@ func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.R
 	return rows, wrap("pending", err)
 }
 
+func (t queueTable) Window(ctx context.Context, q store.WindowQuery) ([]store.Row, time.Time, error) {
+	statement := t.sql.oldestWindow
+	if q.Newest {
+		statement = t.sql.newestWindow
+	}
+	rows, now, err := t.headers(ctx, statement, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), q.Within.Microseconds(), q.Errors)
+	slices.SortStableFunc(rows, sqlbase.ScheduledOrder(q.ScheduledQuery))
+	return rows, now, wrap("list rows", err)
+}
+
+func (t queueTable) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
+	rows, err := t.queryList(ctx, t.sql.complete, sqlbase.IDs(headers))
+	return rows, wrap("read rows", err)
+}
+
 func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
 	type group struct {
 		oldest store.Row
@@ -222,11 +247,10 @@ func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, 
 		r := &g.oldest
 		err := rows.Scan(&r.Method, &r.Status, &r.Attempts, &created, &due, &g.count, &g.now)
 		r.Created, r.Due = time.UnixMicro(created), time.UnixMicro(due)
-		r.StatusDue = r.Due
 		return err
 	}, t.sql.measure, blob([]byte(kind)), sqlbase.MaxCount)
 	for _, g := range groups {
-		sqlbase.Tally(&b, g.oldest, g.count, time.UnixMicro(g.now))
+		b.Add(g.oldest, g.count, time.UnixMicro(g.now))
 	}
 	return b, wrap("backlog", err)
 }

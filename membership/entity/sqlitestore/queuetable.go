@@ -29,7 +29,8 @@ type queueTable struct{ *Store }
 // tableStatements holds the SQL of a [queueTable].
 type tableStatements struct {
 	oldestScheduled, newestScheduled, ready, readyPerArc, held string
-	change, list, measure, earliest, find                      string
+	change, list, oldestWindow, newestWindow, complete         string
+	measure, find                                              string
 }
 
 func newTableStatements(fill func(string) string) tableStatements {
@@ -37,6 +38,9 @@ func newTableStatements(fill func(string) string) tableStatements {
 		columns   = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`
 		header    = columns + `, NULL, NULL`
 		scheduled = `SELECT ` + header + ` FROM {queue} INDEXED BY {pos} WHERE kind = {kind} AND pos = -1 AND due BETWEEN ?2 AND ?3 ORDER BY due`
+		window    = `SELECT ` + columns + `, CASE WHEN ?5 THEN last_error END, NULL FROM {queue} INDEXED BY {due}
+			WHERE kind = {kind} AND due BETWEEN ?2 AND ?3 ORDER BY due`
+		byID = ` FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`
 	)
 	// oldest selects the first ?3 messages, and as many late alarms, at the time ?2.
 	oldest := func(columns string) string {
@@ -67,10 +71,12 @@ func newTableStatements(fill func(string) string) tableStatements {
 			WHERE id = ?1 AND due = ifnull(?2, due) AND attempts = ?3 AND (pos = -1 OR NOT ?4)
 			RETURNING ` + columns + `, NULL, CASE WHEN ?12 THEN body END`),
 
-		list:     fill(oldest(columns+`, last_error, body`) + ` ORDER BY created LIMIT ?3`),
-		measure:  fill(oldest(header)),
-		earliest: fill(`SELECT ` + header + ` FROM {queue} INDEXED BY {due} WHERE kind = {kind} ORDER BY due LIMIT 1`),
-		find:     fill(`SELECT ` + columns + `, last_error, NULL FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`),
+		list:         fill(oldest(columns+`, last_error, body`) + ` ORDER BY created LIMIT ?3`),
+		measure:      fill(oldest(header)),
+		oldestWindow: fill(window + ` LIMIT ?4`),
+		newestWindow: fill(window + ` DESC LIMIT ?4`),
+		complete:     fill(`SELECT ` + columns + `, last_error, body` + byID),
+		find:         fill(`SELECT ` + columns + `, last_error, NULL` + byID),
 	}
 }
 
@@ -165,17 +171,28 @@ func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.R
 	return rows, wrap("pending", err)
 }
 
+func (t queueTable) Window(ctx context.Context, q store.WindowQuery) ([]store.Row, time.Time, error) {
+	statement := t.sql.oldestWindow
+	if q.Newest {
+		statement = t.sql.newestWindow
+	}
+	now := now()
+	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0), q.Errors}
+	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
+	return rows, time.UnixMicro(now), wrap("list rows", err)
+}
+
+func (t queueTable) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
+	list, _ := json.Marshal(sqlbase.IDs(headers)) // strings cannot fail
+	rows, err := query(ctx, t.Store, t.sql.complete, []any{string(list)}, true, sqlbase.ScanRow)
+	return rows, wrap("read rows", err)
+}
+
 func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
 	now := time.UnixMicro(now())
 	rows, err := query(ctx, t.Store, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, false, sqlbase.ScanRow)
 	for _, r := range rows {
-		sqlbase.Tally(&b, r, 1, now)
-	}
-	if len(rows) >= sqlbase.MaxCount {
-		rows, err = query(ctx, t.Store, t.sql.earliest, []any{[]byte(kind)}, false, sqlbase.ScanRow)
-		for _, r := range rows {
-			sqlbase.Tally(&b, r, 0, now)
-		}
+		b.Add(store.Decode(r), 1, now)
 	}
 	return b, wrap("backlog", err)
 }

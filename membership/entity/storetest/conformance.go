@@ -78,6 +78,8 @@ var checks = []struct {
 	{"TableChange", onTable(checkChange)},
 	{"TableConcurrentChanges", onTable(checkConcurrentChanges)},
 	{"TableMeasure", onTable(checkMeasure)},
+	{"TableWindow", onTable(checkWindow)},
+	{"TableCounts", onTable(checkCounts)},
 	{"Requests", onRequests(checkRequests)},
 	{"RequestErasure", onRequests(checkRequestErasure)},
 	{"RequestsBehindAWrapper", onRequests(checkRequestsBehindAWrapper)},

@@ -64,6 +64,23 @@ func (t memoryTable) List(ctx context.Context, kind string, limit int) ([]store.
 	})
 }
 
+func (t memoryTable) Window(ctx context.Context, q store.WindowQuery) ([]store.Row, time.Time, error) {
+	read := header
+	if q.Errors {
+		read = withError
+	}
+	now := now()
+	last := now.Add(q.Within)
+	rows, err := t.first(ctx, q.Limit, sqlbase.ScheduledOrder(q.ScheduledQuery), read, func(r *store.Row) bool {
+		return r.Kind == q.Kind && !r.Due.Before(q.From) && !r.Due.After(last)
+	})
+	return rows, now, err
+}
+
+func (t memoryTable) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
+	return t.byID(sqlbase.IDs(headers), whole), ctx.Err()
+}
+
 // first returns the result of read for up to limit rows that match.
 func (t memoryTable) first(ctx context.Context, limit int, order func(a, b store.Row) int,
 	read func(*store.Row) store.Row, match func(*store.Row) bool,
@@ -121,23 +138,32 @@ func (t memoryTable) Measure(ctx context.Context, kind string) (b store.Backlog,
 	now := now()
 	for _, r := range t.queue {
 		if r.Kind == kind && !r.Created.After(now) {
-			sqlbase.Tally(&b, *r, 1, now)
+			b.Add(store.Decode(*r), 1, now)
 		}
 	}
 	return b, ctx.Err()
 }
 
-func (t memoryTable) Find(ctx context.Context, ids []string) (rows []store.Row, _ error) {
+func (t memoryTable) Find(ctx context.Context, ids []string) ([]store.Row, error) {
+	return t.byID(ids, withError), ctx.Err()
+}
+
+// byID returns the result of read for the rows that exist.
+func (t memoryTable) byID(ids []string, read func(*store.Row) store.Row) (rows []store.Row) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range ids {
 		if r := t.queue[id]; r != nil {
-			found := *r
-			found.Body = nil
-			rows = append(rows, found)
+			rows = append(rows, read(r))
 		}
 	}
-	return rows, ctx.Err()
+	return rows
+}
+
+func withError(r *store.Row) store.Row {
+	h := *r
+	h.Body = nil
+	return h
 }
 
 func header(r *store.Row) store.Row {

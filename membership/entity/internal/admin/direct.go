@@ -96,7 +96,7 @@ func (d Direct) pending(ctx context.Context, q Request) (list []Pending, _ error
 	}
 	saved, _ := d.Queue.SavedErrors(ctx, rows) // the rows are worth listing without their errors
 	attachErrors(list, saved)
-	return oldest(list, q.Limit), nil
+	return shortlist(list, q.Limit), nil
 }
 
 func (d Direct) delayed(ctx context.Context, q Request) (list []Pending, _ error) {
@@ -104,7 +104,7 @@ func (d Direct) delayed(ctx context.Context, q Request) (list []Pending, _ error
 	for _, m := range messages {
 		list = append(list, describeRow(store.Row{Message: m}))
 	}
-	return oldest(list, q.Limit), err
+	return shortlist(list, q.Limit), err
 }
 
 // repair changes a row only if it belongs to the kind.

@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -291,7 +292,7 @@ func (r *Reply) merge(other Reply, limit int, failures map[string]store.LastErro
 	}
 	r.Count += other.Count
 	r.Loads = topKeys(append(r.Loads, other.Loads...), limit)
-	r.Pending = oldest(append(r.Pending, other.Pending...), limit)
+	r.Pending = shortlist(append(r.Pending, other.Pending...), limit)
 	for key, f := range other.Failures {
 		if f.At.After(failures[key].At) {
 			failures[key] = f
@@ -305,7 +306,9 @@ func attachErrors(rows []Pending, failures map[string]store.LastError) {
 		key, _ := url.PathUnescape(p.Key)
 		f := failures[store.FailureKey(p.ID, key, p.Method)]
 		ofEarlierAlarm := p.Method == "" && f.At.Before(p.Created)
-		if !ofEarlierAlarm && p.Error == "" {
+		// The adapter stores only the cause of an undeliverable message, whereas its host has the details.
+		lacksDetails := p.Error == "" || p.Error == policy.UndeliverableCause(f.Text)
+		if !ofEarlierAlarm && lacksDetails {
 			rows[i].Error = f.Text
 		}
 	}

@@ -219,10 +219,12 @@ func (h *Host) handleDelayed(ctx context.Context, q Request) (Reply, error) {
 	return h.describeRows(ctx, rows, q.Limit), nil
 }
 
-// describeRows returns the reply that lists the limit oldest of some rows.
-func (h *Host) describeRows(ctx context.Context, rows []store.Row, limit int) Reply {
-	slices.SortFunc(rows, func(a, b store.Row) int { return a.Created.Compare(b.Created) })
-	rows = rows[:min(len(rows), limit)]
+// describeRows returns the reply that lists up to limit of some rows.
+func (h *Host) describeRows(ctx context.Context, all []store.Row, limit int) Reply {
+	var rows []store.Row
+	for _, i := range policy.Shortlist(all, limit) {
+		rows = append(rows, all[i])
+	}
 	reply := Reply{Failures: h.lastErrors(ctx, rows)}
 	for _, m := range rows {
 		p := describeRow(m)

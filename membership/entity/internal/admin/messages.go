@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
@@ -212,9 +213,15 @@ func topKeys(keys []KeyLoad, n int) []KeyLoad {
 	return slices.Collect(maps.Keys(top))
 }
 
-// oldest returns the n oldest distinct rows.
-func oldest(rows []Pending, n int) []Pending {
-	slices.SortFunc(rows, func(a, b Pending) int { return cmp.Or(a.Created.Compare(b.Created), strings.Compare(a.ID, b.ID)) })
-	rows = slices.CompactFunc(rows, func(a, b Pending) bool { return a.ID == b.ID })
-	return rows[:min(len(rows), n)]
+// shortlist applies policy.Shortlist to listed rows.
+func shortlist(list []Pending, limit int) (chosen []Pending) {
+	rows := make([]store.Row, len(list))
+	for i, p := range list {
+		m := store.Message{ID: p.ID, Method: p.Method, Created: p.Created, Attempts: p.Attempts}
+		rows[i] = store.Row{Message: m, Status: store.Status(p.Status), Error: p.Error}
+	}
+	for _, i := range policy.Shortlist(rows, limit) {
+		chosen = append(chosen, list[i])
+	}
+	return chosen
 }

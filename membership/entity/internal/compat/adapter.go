@@ -15,7 +15,7 @@ func OpenQueue(ctx context.Context, c queue.Config, log ErrorLog) (*queue.Queue,
 	leases := c.Client.Leases(c.Leases)
 	r := &recorder{
 		kind: c.Kind, log: log, leases: leases, timeout: c.Timeout,
-		work: make(chan struct{}, 1), unsaved: make(map[string]store.LastError),
+		work: make(chan struct{}, 1), unsaved: make(map[string]store.LastError), undeliverable: make(map[string]store.LastError),
 	}
 	if leases == nil {
 		return queue.Open(ctx, c, &claims{adapter: adapter{c}, roundTrip: maxRoundTrip}, r)
@@ -53,7 +53,12 @@ func (a leaseAdapter) Measure(ctx context.Context, kind string) (store.Backlog, 
 	if err != nil {
 		return b, err
 	}
-	return applyMarks(ctx, a.config.Client, a.leases, kind, b)
+	capped := max(b.Messages, b.LateAlarms) >= store.MaxCount
+	b, err = applyMarks(ctx, a.config.Client, a.leases, kind, b)
+	if err != nil || b.Parked == 0 || !capped && b.Parked < store.MaxCount {
+		return b, err
+	}
+	return a.recount(ctx, kind, b)
 }
 
 // Change applies changes without the columns of schema 2. An exact Due, which is never in the future,
@@ -75,6 +80,9 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 	}
 	for _, row := range rows {
 		c, named := byID[row.ID]
+		if c.Status == store.StatusBlocked && !row.IsAlarm() {
+			a.recorder.noteBlocked(row.Message, c.Error)
+		}
 		switch {
 		case c.Status == store.StatusParked && c.Error != "":
 			a.recorder.note(row.Message, c.Error)

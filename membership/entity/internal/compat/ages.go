@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -35,7 +36,7 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 		}
 	}
 	b.Parked = len(rows)
-	b.Messages, b.LateAlarms = without(b.Messages, b.Parked-alarms), without(b.LateAlarms, alarms)
+	b.Messages, b.LateAlarms = max(b.Messages-(b.Parked-alarms), 0), max(b.LateAlarms-alarms, 0)
 
 	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= queue.NotableAge
 	affordable := b.Parked <= maxListedRows && size <= maxListedBytes
@@ -57,12 +58,21 @@ func listParked(ctx context.Context, l store.Leases, kind string) ([]store.Row, 
 	return slices.DeleteFunc(queue.HeadersOf(entries), func(r store.Row) bool { return r.Status != store.StatusParked }), err
 }
 
-// without subtracts from a count, unless the store has stopped counting.
-func without(count, parked int) int {
-	if count == store.MaxCount {
-		return count
+// recount corrects the result of applyMarks if a count has stopped at its limit, so that the difference between
+// all rows and the parked ones is not exact.
+func (a leaseAdapter) recount(ctx context.Context, kind string, b store.Backlog) (store.Backlog, error) {
+	next, err := queue.MeasureNext(ctx, a, kind)
+	if err != nil {
+		return b, err
 	}
-	return max(count-parked, 0)
+	next.Parked = b.Parked
+	next.OldestMessage, next.OldestAlarm, err = upcomingAges(ctx, a.leases, kind)
+	next = a.config.Client.Correct(next)
+	if b.Parked < store.MaxCount { // all parked rows were subtracted, so the differences are lower bounds
+		next.Messages = max(next.Messages, b.Messages)
+		next.LateAlarms = max(next.LateAlarms, b.LateAlarms)
+	}
+	return next, err
 }
 
 // mayBePunctual reports whether a row's age can be less than the time since its creation. A row without a
@@ -87,13 +97,13 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		if messageKnown && alarmKnown {
 			return b
 		}
-		if more := affordableRows(oldest); more >= 2*limit {
+		if more := min(12*len(oldest), listableRows(oldest)); more >= 2*limit {
 			limit = more
 			continue
 		}
 
 		// There are too many rows to read past them, so estimate the ages from the rows that run next.
-		message, alarm, err = queue.UpcomingAges(ctx, l, kind)
+		message, alarm, err = upcomingAges(ctx, l, kind)
 		if err == nil && !messageKnown {
 			b.OldestMessage = min(b.OldestMessage, message)
 		}
@@ -104,13 +114,13 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 	}
 }
 
-// affordableRows returns the number of rows to list next, judging their size by a sample.
-func affordableRows(sample []store.Row) int {
+// listableRows returns the greatest number of rows to read whole, judging their size by a sample.
+func listableRows(sample []store.Row) int {
 	largest := 1
 	for _, r := range sample {
 		largest = max(largest, r.Size)
 	}
-	return min(12*len(sample), maxListedRows, maxListedBytes/largest)
+	return min(maxListedRows, maxListedBytes/largest)
 }
 
 // oldestListed returns the greatest age of the alarms, or messages, of a queue, given its oldest rows. If a
@@ -132,4 +142,20 @@ func oldestListed(oldest []store.Row, alarm, complete bool) (age time.Duration, 
 		return age, true
 	}
 	return bound, false
+}
+
+// upcomingAges estimates the greatest ages among the rows that run next.
+func upcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
+	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: policy.MaxBackoff, Limit: store.MaxCount})
+	for _, r := range datedHeaders(entries, now) {
+		if r.IsAlarm() {
+			alarm = max(alarm, r.Age(now))
+			continue
+		}
+		if r.Status == store.StatusWaiting && r.Due.Sub(now) <= store.LongPostponement {
+			r.Status = store.StatusBlocked // which has no mark
+		}
+		message = max(message, r.Age(now))
+	}
+	return message, alarm, err
 }

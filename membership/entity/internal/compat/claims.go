@@ -39,6 +39,11 @@ func (c *claims) Measure(ctx context.Context, kind string) (store.Backlog, error
 	return c.config.Client.Backlog(ctx, kind)
 }
 
+// Window finds no rows, because the store can list only the oldest ones.
+func (c *claims) Window(context.Context, store.WindowQuery) ([]store.Row, time.Time, error) {
+	return nil, c.config.Client.Now(), nil
+}
+
 // Held finds no rows, because a claim looks like a backoff.
 func (c *claims) Held(context.Context, store.HeldQuery) ([]store.Row, time.Time, error) {
 	return nil, c.config.Client.Now(), nil

@@ -36,6 +36,8 @@ type recorder struct {
 	mu       sync.Mutex
 	unsaved  map[string]store.LastError // by store.FailureKey
 	measured int                        // the kind's parked rows at the last measurement, or -1 after a save
+
+	undeliverable map[string]store.LastError // by ID, until they are saved
 }
 
 func (r *recorder) HasUnsavedErrors() bool { return len(r.notes()) > 0 }
@@ -111,7 +113,7 @@ func (r *recorder) MaintainErrors(ctx context.Context, report func(error)) {
 		case <-ctx.Done():
 			return
 		}
-		err := errors.Join(r.SaveErrors(ctx), r.pruneIfOutdated(ctx))
+		err := errors.Join(r.SaveErrors(ctx), r.saveUndeliverable(ctx), r.pruneIfOutdated(ctx))
 		report(err)
 		again = nil
 		if err != nil {

@@ -77,6 +77,9 @@ func (o *InStore) Sent(messages []store.Message) {
 // backend of store.OwnKind.
 func MeasureKind(ctx context.Context, q *queue.Queue, records store.Backend, kind string) (membership.EntityStats, error) {
 	b, err := q.MeasureKind(ctx, kind)
+	if err == nil && b.Messages > 0 {
+		b.Undeliverable, err = q.CountUndeliverable(ctx, kind)
+	}
 	if err != nil {
 		return membership.EntityStats{}, store.ReadError(err)
 	}

@@ -95,20 +95,11 @@ func NullIfEmpty[T ~string](text T) any {
 	return string(text)
 }
 
-// Tally adds n rows to the result of [store.QueueTable.Measure], of which r is the oldest.
-//
-// Parked rows can fill a whole count. So a store also tallies the kind's row with the earliest Due, with
-// an n of 0, and late work still shows in the ages.
-func Tally(b *store.Backlog, r store.Row, n int, now time.Time) {
-	r = store.Decode(r)
-	switch {
-	case store.Parked(r.Due, r.Attempts):
-		b.Parked = min(b.Parked+n, MaxCount)
-	case r.IsAlarm():
-		b.LateAlarms = min(b.LateAlarms+n, MaxCount)
-		b.OldestAlarm = max(b.OldestAlarm, r.Age(now))
-	default:
-		b.Messages = min(b.Messages+n, MaxCount)
-		b.OldestMessage = max(b.OldestMessage, r.Age(now))
+// IDs returns the IDs of some rows.
+func IDs(rows []store.Row) []string {
+	ids := make([]string, len(rows))
+	for i, r := range rows {
+		ids[i] = r.ID
 	}
+	return ids
 }

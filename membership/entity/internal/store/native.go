@@ -149,6 +149,14 @@ func (t intercepted) List(ctx context.Context, kind string, limit int) ([]Row, e
 	return interceptRows(ctx, t.around, "List", func(ctx context.Context) ([]Row, error) { return t.table.List(ctx, kind, limit) })
 }
 
+func (t intercepted) Window(ctx context.Context, q WindowQuery) ([]Row, time.Time, error) {
+	return interceptQuery(ctx, t.around, "Window", t.table.Window, q)
+}
+
+func (t intercepted) Complete(ctx context.Context, headers []Row) ([]Row, error) {
+	return interceptRows(ctx, t.around, "Complete", func(ctx context.Context) ([]Row, error) { return t.table.Complete(ctx, headers) })
+}
+
 func (t intercepted) Measure(ctx context.Context, kind string) (Backlog, error) {
 	return interceptValue(ctx, t.around, "Measure", func(ctx context.Context) (Backlog, error) { return t.table.Measure(ctx, kind) })
 }

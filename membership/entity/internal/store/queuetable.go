@@ -38,6 +38,14 @@ type QueueTable interface {
 	// List is like Queue.Pending, and returns whole rows.
 	List(ctx context.Context, kind string, limit int) ([]Row, error)
 
+	// Window returns the headers of the rows in a range of Due, with or without a position, in the order of
+	// Due, and the store's time. It reads no more rows than it returns.
+	Window(ctx context.Context, q WindowQuery) (headers []Row, now time.Time, err error)
+
+	// Complete returns the whole rows of some headers that have their errors, in no order. It may omit a row
+	// that has been deleted.
+	Complete(ctx context.Context, headers []Row) ([]Row, error)
+
 	// Measure examines the first [MaxCount] messages, and as many alarms, whose Created has come, in that
 	// order. It counts the [Parked] ones only as such. The ages are the greatest of [Row.Age]. For a row
 	// whose stored status is outdated, it may assume StatusRunning.
@@ -58,6 +66,12 @@ type ScheduledQuery struct {
 	Within time.Duration // from now until the latest Due
 	Newest bool          // reverses the order
 	Limit  int
+}
+
+// A WindowQuery selects rows for [QueueTable.Window].
+type WindowQuery struct {
+	ScheduledQuery
+	Errors bool // adds the last error to each header
 }
 
 // A ReadyQuery selects rows for [QueueTable.Ready].

@@ -8,11 +8,13 @@ import (
 )
 
 // A Path is one way to read and change the rows of a store. Its methods are like those of store.QueueTable, but return
-// decoded rows, and the error of List is for the operator. It is safe for concurrent use.
+// decoded rows, and the errors of List and Complete are for the operator. It is safe for concurrent use.
 type Path interface {
 	Change(ctx context.Context, changes []store.Change) ([]store.Row, error)
 	Held(ctx context.Context, q store.HeldQuery) (headers []store.Row, now time.Time, err error)
 	List(ctx context.Context, kind string, limit int) ([]store.Row, error)
+	Window(ctx context.Context, q store.WindowQuery) (headers []store.Row, now time.Time, err error)
+	Complete(ctx context.Context, headers []store.Row) ([]store.Row, error)
 	Measure(ctx context.Context, kind string) (store.Backlog, error)
 }
 
@@ -43,12 +45,16 @@ type ErrorLog interface {
 	// SavedErrors returns the errors of the parked ones among some rows, by store.FailureKey. After an error, it
 	// still returns those that it has read.
 	SavedErrors(ctx context.Context, rows []store.Row) (map[string]store.LastError, error)
+
+	// MarkUndeliverable gives a status and an error to those of a kind's rows that an Adapter has found
+	// undeliverable.
+	MarkUndeliverable(ctx context.Context, kind string, rows []store.Row) error
 }
 
 // nativePath is the [Path] to one of this module's stores on schema 2. A changed row needs no decoding.
 type nativePath struct {
 	store.QueueTable
-	leases store.Leases
+	client *store.QueueClient
 }
 
 func (p nativePath) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
@@ -61,14 +67,44 @@ func (p nativePath) List(ctx context.Context, kind string, limit int) ([]store.R
 	return decode(rows), store.ReadError(err)
 }
 
+func (p nativePath) Window(ctx context.Context, q store.WindowQuery) ([]store.Row, time.Time, error) {
+	rows, now, err := p.QueueTable.Window(ctx, q)
+	return decode(rows), now, err
+}
+
+func (p nativePath) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
+	rows, err := p.QueueTable.Complete(ctx, headers)
+	return decode(rows), store.ReadError(err)
+}
+
+// Measure looks beyond the oldest rows if the store has stopped counting at those. Each count and age is then
+// a lower bound, so the greatest one applies.
 func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
 	b, err := p.QueueTable.Measure(ctx, kind)
-	capped := max(b.Messages, b.LateAlarms)+b.Parked >= store.MaxCount
-	if err != nil || !capped || max(b.OldestMessage, b.OldestAlarm) >= NotableAge {
+	if err != nil || max(b.Messages, b.LateAlarms)+b.Parked < store.MaxCount {
 		return b, err
 	}
-	// The rows that the store has examined wait on purpose, and may hide late ones.
-	b.OldestMessage, b.OldestAlarm, err = UpcomingAges(ctx, p.leases, kind)
+
+	// Old rows that wait on purpose may hide late ones.
+	messagesPunctual := b.Messages == store.MaxCount && b.OldestMessage < NotableAge
+	alarmsPunctual := b.LateAlarms == store.MaxCount && b.OldestAlarm < NotableAge
+	if b.Parked > 0 || messagesPunctual || alarmsPunctual {
+		next, err := MeasureNext(ctx, p, kind)
+		if err != nil {
+			return b, err
+		}
+		next = p.client.Correct(next)
+		b.Messages = max(b.Messages, next.Messages)
+		b.LateAlarms = max(b.LateAlarms, next.LateAlarms)
+		b.OldestMessage = max(b.OldestMessage, next.OldestMessage)
+		b.OldestAlarm = max(b.OldestAlarm, next.OldestAlarm)
+	}
+
+	if b.Parked == store.MaxCount {
+		return b, nil
+	}
+	last, err := measureWindow(ctx, p, lastParked(kind, store.MaxCount))
+	b.Parked = max(b.Parked, last.Parked)
 	return b, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -99,22 +98,4 @@ func (q *Queue) addRetries(ctx context.Context, query store.QueueQuery, retries 
 			return err
 		}
 	}
-}
-
-// UpcomingAges estimates the greatest ages among the rows that run next, whose headers lack their creation.
-func UpcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
-	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: policy.MaxBackoff, Limit: store.MaxCount})
-	for _, r := range HeadersOf(entries) {
-		if r.IsAlarm() {
-			r.Created = policy.Earliest(now, r.Due).Add(-2 * policy.StoreDelay(r.Attempts)) // the sum of its backoffs
-			alarm = max(alarm, r.Age(now))
-			continue
-		}
-		r.Created = policy.Earliest(r.Due, protocol.MessageTime(r.ID))
-		if r.Status == store.StatusWaiting && r.Due.Sub(now) <= store.LongPostponement {
-			r.Status = store.StatusBlocked // which has no mark
-		}
-		message = max(message, r.Age(now))
-	}
-	return message, alarm, err
 }
