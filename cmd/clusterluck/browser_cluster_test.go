@@ -171,7 +171,7 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 		lost.Store(3)
 		for _, want := range []string{
 			"lost 3 states in the last minute", "137 calls waiting",
-			"12 undelivered messages, the oldest for 6 min; 1 late alarm, by up to 2 s: see clusterluck entity queue order<b>",
+			"12 undelivered messages, the oldest for 6 min; 1 late alarm, by up to 2 s: see clusterluck entity queue 'order<b>'",
 		} {
 			b.until(fmt.Sprintf(`%s.some(p => p.startsWith('Kind order<b>') && p.endsWith(%q))`, problems, want), 10*time.Second)
 		}

@@ -365,7 +365,53 @@ func TestCommandsWhileTheWorkerIsCutOff(t *testing.T) {
 	})
 }
 
-// A replica without a network still listens, so a command on its machine reaches it.
+// The sender was deployed first. The command has only the database, although it could reach the worker.
+func TestCheckFindsUndeliverableMessagesInTheStore(t *testing.T) {
+	type wrapped interface {
+		entity.LeaseStore
+		entity.Enqueuer
+	}
+	for name, wrap := range map[string]func(entity.Store) entity.Store{
+		"native":  func(s entity.Store) entity.Store { return s },
+		"adapter": func(s entity.Store) entity.Store { return struct{ wrapped }{s.(wrapped)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				t.Cleanup(func() { elapse(time.Minute) })
+				path := filepath.Join(t.TempDir(), "shop.db")
+				s := &splitService{desk: newDesk(t, path), store: wrap(newSQLiteStore(t, path)), running: make(map[splitRole]*service.App)}
+				s.noNetwork = true
+				s.start(workerRole)
+				for key, method := range map[string]string{"no-method": "refund", "bad-request": "add"} {
+					m := entity.Method[string, int]{Kind: workerRole.kind, Name: method}
+					if err := m.Enqueue(t.Context(), s.store.(entity.Enqueuer), key, "text"); err != nil {
+						t.Fatal(err)
+					}
+				}
+				testenv.Must(s.store.Swap(t.Context(), workerRole.kind, "bad-state", 0, []byte("atext")))
+				s.enqueue(workerRole, "bad-state", 1)
+				for range 4 { // in several backoffs
+					elapse(17 * time.Second)
+					s.run(cli.ExitDegraded, "check -o ndjson", `"undeliverable":{"payment":3}`, `"from_store":true`)
+				}
+				s.run(cli.ExitOK, "entity queue payment", "no handler for the event")
+
+				for _, key := range []string{"no-method", "bad-request", "bad-state"} {
+					if out, code := s.try("entity drop payment --to " + key); code != cli.ExitOK || strings.Contains(out, "reached") {
+						t.Errorf("drop exits %d, want 0 without a failed connection: %s", code, out)
+					}
+				}
+				s.run(cli.ExitOK, "entity pause payment")
+				s.enqueue(workerRole, "waiting", 1)
+				s.running[workerRole].Close()
+				s.start(workerRole)
+				s.run(cli.ExitOK, "check") // a backlog does not hold up a rollout
+			})
+		})
+	}
+}
+
+// A replica without a network still listens, but the result does not depend on that.
 func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 	for name, refusing := range map[string][]string{"none in reach": {"web", "worker", "extra"}, "web in reach": {"worker", "extra"}} {
 		t.Run(name, func(t *testing.T) {

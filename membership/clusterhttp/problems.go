@@ -121,8 +121,8 @@ func (d *diagnosis) check(c condition, hosts map[string][]host) {
 // describe returns the text of a problem that some hosts of the given kinds have.
 func (c condition) describe(kinds []string, hosts []host) string {
 	where := "Kind" + when(len(kinds) > 1, "s") + " " + list(kinds)
-	if c.scope != ofQueue {
-		where += " on " + list(nodesOf(hosts))
+	if nodes := nodesOf(hosts); c.scope != ofQueue && len(nodes) > 0 {
+		where += " on " + list(nodes)
 	}
 	return where + ": " + c.detail(totalOf(hosts), hosts[0])
 }

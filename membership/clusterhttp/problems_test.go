@@ -104,6 +104,8 @@ func TestDiagnoseCombinesHosts(t *testing.T) {
 		"partial pause":              {stats{Paused: true}, stats{}, 0, "paused, except on b"},
 		"different clocks":           {stats{StoreClockOffset: time.Second}, stats{StoreClockOffset: -time.Minute}, 0, "up to 60 s behind"},
 		"different faults":           {stats{StoreFault: "disk\nfull"}, stats{StoreFault: "silent"}, 0, "disk full (clusterluck entity kinds"},
+		"kind like a flag":           {stats{Kind: "-v", Parked: 1}, stats{}, 1, "entity queue -- -v"},
+		"kind with a space":          {stats{Kind: "a b", Paused: true}, stats{}, 0, "entity resume 'a b'"},
 		"missing table":              {stats{NoRequestTable: true}, stats{}, 0, "migrate the database"},
 		"old format":                 {stats{Store: true, StoreFormat: "old"}, stats{Store: true}, 0, "upgrade-store"},
 		"old host":                   {stats{Store: true, StoreFormat: "current"}, stats{Store: true}, 0, "on b: an older release"},
@@ -114,5 +116,12 @@ func TestDiagnoseCombinesHosts(t *testing.T) {
 		if len(got) != 1 || got[0].Rows != tt.rows || !strings.Contains(got[0].Text, tt.text) {
 			t.Errorf("%s: got %+v, want one problem with %d rows and %q", name, got, tt.rows, tt.text)
 		}
+	}
+}
+
+func TestDiagnoseAStoreWithoutMembers(t *testing.T) {
+	got := Diagnose(nil, []membership.MemberEntities{{Unhosted: []membership.EntityStats{{Kind: "cart", Store: true, NoRequestTable: true}}}})
+	if want := "Kind cart: the table of request IDs is missing"; len(got) != 1 || !strings.HasPrefix(got[0].Text, want) {
+		t.Errorf("got %+v, want %q", got, want)
 	}
 }

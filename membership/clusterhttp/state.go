@@ -25,6 +25,8 @@ type state struct {
 	Sentence string    `json:"sentence"`          // a human-readable summary of the whole cluster
 	Trouble  bool      `json:"trouble"`           // Sentence reports a problem
 
+	Registered bool `json:"registered,omitempty"` // the node is a replica of a database
+
 	Sentences []string `json:"sentences"` // the parts of Sentence
 
 	Layout      string                   `json:"layout"`
@@ -69,7 +71,7 @@ func (h *Handler) look(ctx context.Context) state {
 	shares, print := h.rings.shares(ring), ring.Fingerprint()
 	now := h.cluster.State()
 	v := state{
-		Time: time.Now(), Node: now.ID, Addr: now.Addr, Ring: now.Ring, Alone: now.Alone,
+		Time: time.Now(), Node: now.ID, Addr: now.Addr, Ring: now.Ring, Alone: now.Alone, Registered: now.Registered,
 		Agree: waiting == "", Waiting: waiting, Layout: now.Layout, Fingerprint: hex.EncodeToString(print[:]),
 		Members: []member{}, Links: h.links(survey), Servers: h.servers(),
 		Entities: append([]membership.EntityStats{}, h.cluster.Entities()...),

@@ -182,7 +182,7 @@ function queueSummary(rows) {
   if (!queue || queue.loading) return 'Loading\u2026';
   if (rows.length === 0) return queue.error ? `Unknown: ${queue.error}` : 'No message is undelivered, and no alarm is late.';
   const parts = [list(...Object.keys(rowStates).map(state => some(rows.filter(r => r.state === state).length, state))) + '.'];
-  if (queue.more) parts.push(`These are the oldest ${number(rows.length)}.`);
+  if (queue.more) parts.push(`These are the ${number(rows.length)} most urgent rows.`);
   parts.push('Click a command to select it. A dropped message is lost.');
   if (queue.error) parts.push(`The list is incomplete: ${queue.error}`);
   return parts.join(' ');
@@ -310,6 +310,7 @@ function showEvents() {
 function show() {
   if (!now) return;
   say($('node'), now.node);
+  document.body.toggleAttribute('data-ringless', Boolean(now.registered && now.alone));
   say($('ring'), now.ring || '(none)');
   const trouble = problems();
   $('wrong').hidden = trouble.length === 0;

@@ -74,7 +74,7 @@ func alarmFaults(kind string, old, next []string) (faults []fault) {
 	if old == nil {
 		return nil
 	}
-	rewrite := "Run clusterluck entity rewrite " + kind + " after the rollout."
+	rewrite := "Run clusterluck entity rewrite " + operand(kind) + " after the rollout."
 	for i := range max(len(old), len(next)) {
 		f := fault{remedy: rewrite}
 		switch {

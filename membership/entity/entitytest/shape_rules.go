@@ -114,7 +114,7 @@ func upgradeFaults(kind string, old, next kindShapes) (faults []fault) {
 			faults = append(faults, fault{
 				change: "Kind.Upgrade no longer converts the states with " + misfits(s, next.State)[0].path,
 				effect: "In a rollout, the keys that still have such a state become unreadable.",
-				remedy: "First run clusterluck entity rewrite " + kind + " until it succeeds.",
+				remedy: "First run clusterluck entity rewrite " + operand(kind) + " until it succeeds.",
 			})
 		}
 	}
@@ -135,7 +135,7 @@ func handlerFaults(kind string, old, next kindShapes) (faults []fault) {
 		if strings.HasPrefix(name, "method ") {
 			const queued = " Queued messages can become undeliverable."
 			removal.effect += queued
-			removal.remedy += " Then wait until clusterluck entity queue " + kind + " lists no message to it, with or without --delayed."
+			removal.remedy += " Then wait until clusterluck entity queue " + operand(kind) + " lists no message to it, with or without --delayed."
 			request.effect += queued
 		}
 
@@ -206,4 +206,12 @@ func unknownFieldFaults(subject string, old, next shape, oldDrops bool) (faults 
 		}
 	}
 	return faults
+}
+
+// operand returns a kind as the end of a suggested command. A valid name needs no quotes.
+func operand(kind string) string {
+	if strings.HasPrefix(kind, "-") {
+		return "-- " + kind
+	}
+	return kind
 }

@@ -119,7 +119,7 @@ func (e *Env) guestTool(ctx context.Context) (client.Tool, error) {
 
 // OrInStore calls ask, which uses [Env.Ask]. If that reaches no replica of the command's database, and so
 // has sent nothing, it calls direct instead, with the context of [Env.DrainContext]. It also does so if ask
-// fails with one of the errors in unanswered.
+// fails with one of the errors in unanswered. It dials no replica that has declared that it has no network.
 func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(context.Context, *database.DB) error, unanswered ...error) error {
 	if !e.AnyReplica() {
 		return ask()
@@ -131,10 +131,13 @@ func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(conte
 			e.Links = nil
 		}()
 	}
+	e.storeSuffices = true
 	err := ask()
+	e.storeSuffices = false
 	switch {
 	case ctx.Err() != nil:
 		return err
+	case errors.Is(err, client.ErrNoNetwork): // the usual way for such a service, so it needs no note
 	case errors.Is(err, client.ErrNoReplica):
 		e.Note("using the database directly, because %v", err)
 	case slices.ContainsFunc(unanswered, func(target error) bool { return errors.Is(err, target) }):

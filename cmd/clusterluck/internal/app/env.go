@@ -41,7 +41,8 @@ type Env struct {
 	// Links holds the connections of a session. If it is nil, each command has its own.
 	Links *Links
 
-	observer bool // the connection has the read-only role
+	observer      bool // the connection has the read-only role
+	storeSuffices bool // the running request needs no replica; see OrInStore
 }
 
 // AddFlags defines the flags that all commands have.

@@ -161,6 +161,9 @@ func (e *Env) dial(ctx context.Context) (*client.Client, error) {
 func (e *Env) connect(ctx context.Context, tool client.Tool) (*client.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
 	defer cancel()
+	if e.storeSuffices {
+		return tool.DialNetworked(ctx)
+	}
 	if e.AnyReplica() {
 		return tool.DialReplica(ctx)
 	}

@@ -17,13 +17,30 @@ import (
 // ErrNoReplica reports that the command has no connection to any replica of its database.
 var ErrNoReplica = errors.New("no replica can be reached")
 
+// ErrNoNetwork reports that no replica was dialed, because all have declared that they have no network.
+var ErrNoNetwork = errors.New("the replicas have no network")
+
 // dialSpread is the time over which the attempts of DialReplica begin.
 const dialSpread = 250 * time.Millisecond
 
 // DialReplica connects to the first replica of the Tool's database that answers. The error wraps
 // [ErrNoReplica], and names the addresses.
 func (t Tool) DialReplica(ctx context.Context) (*Client, error) {
-	replicas := networkedFirst(t.Database.Guest)
+	networked, others := splitByNetwork(t.Database.Guest)
+	return t.dialFirst(ctx, append(networked, others...)) // a replica without a network knows only itself
+}
+
+// DialNetworked is like [Tool.DialReplica], but omits the replicas that have declared that they have no network.
+// If all have, it returns [ErrNoNetwork].
+func (t Tool) DialNetworked(ctx context.Context) (*Client, error) {
+	networked, others := splitByNetwork(t.Database.Guest)
+	if len(networked) == 0 && len(others) > 0 {
+		return nil, ErrNoNetwork
+	}
+	return t.dialFirst(ctx, networked)
+}
+
+func (t Tool) dialFirst(ctx context.Context, replicas []membership.Replica) (*Client, error) {
 	if len(replicas) == 0 {
 		return nil, cli.Errorf(cli.ExitUnreachable, "%w: none is registered in the database", ErrNoReplica)
 	}
@@ -60,9 +77,7 @@ func (t Tool) DialReplica(ctx context.Context) (*Client, error) {
 	return nil, cli.Errorf(cli.ExitUnreachable, "%w: tried %s", ErrNoReplica, strings.Join(slices.Compact(failures), ", "))
 }
 
-// networkedFirst returns the replicas in the order of dialing. One without a network knows only itself.
-func networkedFirst(g *service.Guest) []membership.Replica {
-	var networked, others []membership.Replica
+func splitByNetwork(g *service.Guest) (networked, others []membership.Replica) {
 	noNetwork := g.NoNetwork()
 	for _, r := range g.Replicas() {
 		if slices.Contains(noNetwork, r.ID) {
@@ -71,7 +86,7 @@ func networkedFirst(g *service.Guest) []membership.Replica {
 			networked = append(networked, r)
 		}
 	}
-	return append(networked, others...)
+	return networked, others
 }
 
 func briefCause(err error) string {

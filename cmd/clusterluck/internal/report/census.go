@@ -77,6 +77,7 @@ func (c Census) WithStore(stored []membership.EntityStats) Census {
 					hosted = true
 					// The host's own values stay if they are greater, because it may use another store.
 					c[i].Kinds[j].Parked = max(k.Parked, s.Parked)
+					c[i].Kinds[j].Undeliverable = max(k.Undeliverable, s.Undeliverable)
 					c[i].Kinds[j].Paused = k.Paused || s.Paused // a replica reads a pause only once it has work
 				}
 			}
@@ -201,8 +202,8 @@ func (c Census) RestartRisks(node string) []string {
 		case !replaced:
 			risks = append(risks, fmt.Sprintf("%s is the only host of kind %s in its mode", cli.Safe(node), cli.Line(k.Kind)))
 		case !k.Store:
-			risks = append(risks, fmt.Sprintf("%s holds %s of kind %s in memory: run clusterluck drain %[1]s",
-				cli.Safe(node), cli.Count(k.Active+k.Dormant+k.Moving, "state"), cli.Line(k.Kind)))
+			risks = append(risks, fmt.Sprintf("%s holds %s of kind %s in memory: run clusterluck drain %s",
+				cli.Safe(node), cli.Count(k.Active+k.Dormant+k.Moving, "state"), cli.Line(k.Kind), cli.Operands(node)))
 		}
 	}
 	return risks

@@ -26,7 +26,7 @@ func OperatorAt(ctx context.Context, c *client.Client, id string) (o membership.
 		case err == nil && o.Node != id:
 			err = cli.Errorf(cli.ExitUnreachable, "%s: connected to node %s, want %s", m.Addr, cli.Safe(o.Node), cli.Safe(id))
 		case err != nil && m.Status != membership.StatusAlive:
-			err = cli.Errorf(cli.Code(err), "%s %s: %s; see clusterluck why %s", cli.Safe(id), Condition(m.Status), app.Cause(err), cli.Safe(id))
+			err = cli.Errorf(cli.Code(err), "%s %s: %s; see clusterluck why %s", cli.Safe(id), Condition(m.Status), app.Cause(err), cli.Operands(id))
 		case err != nil:
 			err = cli.Errorf(cli.Code(err), "%s is unreachable from this host at %s: %s", cli.Safe(id), m.Addr, app.Cause(err))
 		}

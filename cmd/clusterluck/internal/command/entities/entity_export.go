@@ -162,13 +162,13 @@ func noteOmittedMessages(ctx context.Context, e *app.Env, a entity.Admin, kind s
 	pending, err := a.Pending(ctx, kind, rows)
 	switch {
 	case slices.ContainsFunc(pending, func(p entity.Pending) bool { return p.Method != "" }):
-		e.Note("kind %s has pending messages, which the export omits without --pending; see clusterluck entity queue %[1]s", kind)
+		e.Note("kind %s has pending messages, which the export omits without --pending; see clusterluck entity queue %s", kind, cli.Operands(kind))
 	case err != nil, len(pending) == rows: // late alarms can fill the list
-		e.Note("kind %s may have pending messages, which the export omits without --pending; see clusterluck entity queue %[1]s", kind)
+		e.Note("kind %s may have pending messages, which the export omits without --pending; see clusterluck entity queue %s", kind, cli.Operands(kind))
 	}
 	delayed, _ := a.Delayed(ctx, kind, 1) // earlier releases have none, and an outage has just been noted
 	if len(delayed) > 0 {
-		e.Note("kind %s has delayed messages, which the export omits without --pending; see clusterluck entity queue %[1]s --delayed", kind)
+		e.Note("kind %s has delayed messages, which the export omits without --pending; see clusterluck entity queue --delayed %s", kind, cli.Operands(kind))
 	}
 }
 

@@ -49,16 +49,20 @@ func newEntityQueueCommand(e *app.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "queue KIND",
 		Short: "list late alarms and undelivered messages, with their errors",
-		Long: `queue lists the oldest late alarms and undelivered messages that entity kinds counts for a kind:
+		Long: `queue lists the late alarms and undelivered messages that entity kinds counts for a kind:
 in store mode the messages to it, and in memory mode the messages from it. A parked row runs again only
 after entity retry. The JSON also has the request of a message, if it is short. queue exits 6 if a
-host is missing from the result. With --delayed, it lists the next messages whose time has not come.`,
+host is missing from the result. With --delayed, it lists the next messages whose time has not come.
+
+The oldest rows come first. If they exceed --limit, queue prefers the parked and failing ones.`,
 		Example: "  clusterluck entity queue cart",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, write := storeAdmin.Pending, writeQueue
+			shown := "these are the %d most urgent rows; see --limit"
 			if delayed {
 				list, write = storeAdmin.Delayed, writeDelayed
+				shown = "these are the next %d; see --limit"
 			}
 			var pending []entity.Pending
 			err := askStoreRepeatably(cmd.Context(), e, func(ctx context.Context, a storeAdmin) (err error) {
@@ -70,7 +74,7 @@ host is missing from the result. With --delayed, it lists the next messages whos
 				rows = append(rows, newQueueRow(p))
 			}
 			if len(rows) == limit && limit > 0 {
-				defer e.Note("these are the oldest %d; see --limit", limit)
+				defer e.Note(shown, limit)
 			}
 			return answerPartly(e, *format, rows, len(rows), err, func(w io.Writer) error { return write(e, w, rows) })
 		},
@@ -185,7 +189,7 @@ func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(sto
 		case err != nil:
 			return err
 		case !found:
-			return cli.Errorf(cli.ExitNotFound, "kind %s has no message or late alarm %q: see clusterluck entity queue %[1]s", kind, id)
+			return cli.Errorf(cli.ExitNotFound, "kind %s has no message or late alarm %q: see clusterluck entity queue %s", kind, id, cli.Operands(kind))
 		}
 		_, err := fmt.Fprintln(e.Stdout, cli.Line(id), result)
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
@@ -147,11 +146,11 @@ func (p *importPause) resume(ctx context.Context) error {
 			continue
 		}
 		if paused, delivering, _ := p.countHosts(ctx, kind); paused > 0 || delivering == 0 {
-			failures = append(failures, fmt.Errorf("kind %s may still be paused; run clusterluck entity resume %[1]s: %w", kind, err))
+			failures = append(failures, fmt.Errorf("kind %s may still be paused; run clusterluck entity resume %s: %w", kind, cli.Operands(kind), err))
 		}
 	}
 	if len(p.earlier) > 0 {
-		p.env.Note("delivery was paused before, and stays paused until: clusterluck entity resume %s", strings.Join(p.earlier, " "))
+		p.env.Note("delivery was paused before, and stays paused until: clusterluck entity resume %s", cli.Operands(p.earlier...))
 	}
 	return errors.Join(failures...)
 }
@@ -159,7 +158,7 @@ func (p *importPause) resume(ctx context.Context) error {
 // keep leaves all kinds paused.
 func (p *importPause) keep() {
 	if kinds := slices.Concat(p.earlier, p.own); len(kinds) > 0 {
-		p.env.Note("delivery stays paused, because states are missing; import them, and then run: clusterluck entity resume %s", strings.Join(kinds, " "))
+		p.env.Note("delivery stays paused, because states are missing; import them, and then run: clusterluck entity resume %s", cli.Operands(kinds...))
 	}
 }
 

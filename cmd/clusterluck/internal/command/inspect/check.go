@@ -73,8 +73,8 @@ has a store and another host. At least --min-members others must remain. A progr
 it stops needs only wait --settled.
 
 With --database, check also reads the queues and the format from the store. If no replica can be
-reached, it reports from the database which replicas are running, and exits 6. A running replica
-that has declared that it has no network need not be reached.`,
+reached, it reports from the database which replicas are running, and exits 6. A replica that has
+declared that it has no network is not dialed, and only needs to be running.`,
 		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
