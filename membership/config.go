@@ -64,9 +64,9 @@ func (p Profile) period() time.Duration {
 }
 
 // A SplitBrain is the strategy that decides which side of a network partition may evict
-// the members that it cannot reach. It is an integer type with the values
-// [MajorityStays] (the zero value), [QuorumStays], [OldestStays], [AnyStays] and
-// [LeaseStays].
+// the members that it cannot reach. It is an integer type with the values [MajorityStays]
+// (the zero value), [QuorumStays], [OldestStays], [AnyStays] and [LeaseStays]. Its method
+// Allows is not for applications.
 type SplitBrain = core.SplitBrain
 
 // Split-brain strategies. Members that stopped gracefully count for no side, and while
@@ -324,16 +324,18 @@ type Config struct {
 	// remembers all IDs.
 	ForgetAfter time.Duration
 
-	// MeshLimit is the largest cluster size at which every member connects to every
-	// other. In a larger cluster, each member keeps connections to eight neighbors. All
-	// nodes should use the same value, which is at most [MaxMeshLimit]. See
-	// docs/benchmarks/sizing.md for the cost of a connection. The default is 16.
+	// MeshLimit is the largest cluster size at which every member connects to every other.
+	// In a larger cluster, each member keeps connections to eight neighbors. All nodes
+	// should use the same value, which is at most [MaxMeshLimit]. See
+	// https://github.com/clusterluck/clusterluck/blob/main/docs/benchmarks/sizing.md for the
+	// cost of a connection. The default is 16.
 	MeshLimit int
 
 	// NoRelay restricts the node to direct connections: it neither dials nor accepts
 	// connections through other members, and does not relay for them. Set it where a
-	// firewall separates members on purpose. By default two live members that cannot
-	// reach each other connect through a third; see docs/internals/protocol.md.
+	// firewall separates members on purpose. By default two live members that cannot reach
+	// each other connect through a third; see
+	// https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/failures.md#broken-links.
 	NoRelay bool
 
 	// Operators lists the public keys that are authorized to change the ring. All nodes

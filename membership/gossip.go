@@ -47,7 +47,7 @@ type gossip struct {
 	contest    contest
 
 	cookieTried time.Time       // when a client last switched to another cookie
-	replicas    *registry       // replaced at each change; see [Cluster.ReportReplicas]
+	replicas    *registry       // replaced at each change; see [Cluster.ReportRegistry]
 	claimedKeys map[string]bool // metadata keys that SetMeta leaves alone
 }
 
