@@ -59,3 +59,20 @@ func testAbandonedCalls(p *place, policy genserver.Policy) {
 		p.t.Errorf("got %+v, want 9 handled and 4 expired", got)
 	}
 }
+
+// The server would admit blocked senders only once a quarter of the mailbox is free.
+func TestOneAbandonedCallAdmitsOneBlockedSender(t *testing.T) {
+	bubble(t, func(w *world) {
+		p := &place{w, w.nodes["a"], w.nodes["a"]}
+		s := p.start("box", recorder(new(log[int]), nil))
+		want(p.t, s.SetMailbox(genserver.Mailbox{Len: 8}), nil)
+		s.Pause()
+		ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
+		defer cancel()
+		go genserver.Call[int](ctx, p.here, "box", "put", -1)
+		settle()
+		for i := range 8 {
+			want(p.t, cast(p, "box", "put", i), nil)
+		}
+	})
+}

@@ -126,7 +126,7 @@ func (ep *endpoint) sweep() {
 	wake := ep.box.interrupt()
 	removed := ep.box.removeAbandoned()
 	for len(removed) > 0 {
-		link := ep.box.admit()
+		link := ep.box.admitNow(false)
 		if link == (transport.LinkID{}) {
 			break
 		}

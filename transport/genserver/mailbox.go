@@ -448,6 +448,11 @@ func (b *mailbox) admit() (turn transport.LinkID) {
 	if n > 0 && (n > b.limits.lowLen() || bytes > b.limits.lowBytes()) && !bypassed {
 		return turn
 	}
+	return b.admitNow(bypassed)
+}
+
+// admitNow is like admit, but does not wait for the low-water mark.
+func (b *mailbox) admitNow(bypassed bool) (turn transport.LinkID) {
 	for len(b.senders) > 0 {
 		s := b.senders[0]
 		gone := s.isGone()
