@@ -57,13 +57,11 @@ func (g *Guard) Do(key string, fn func() error) (err error) {
 		if v := recover(); v != nil {
 			crash := &genserver.CrashError{Server: protocol.EntityServer(g.Kind, key, ""), Value: v, Stack: debug.Stack()}
 			g.Log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
-			g.report(crash)
+			g.countCrash()
 			err = crash
 		}
 	}()
 	return fn()
 }
 
-func (g *Guard) report(*genserver.CrashError) {
-	g.crashes.Add(1)
-}
+func (g *Guard) countCrash() { g.crashes.Add(1) }
