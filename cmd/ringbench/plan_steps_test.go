@@ -129,8 +129,9 @@ func TestStepsStartFromAStoredAssignment(t *testing.T) {
 		}
 	}
 	writeFiles(t, map[string]string{"none.json": `{"replicas":1,"partitions":[]}`, "typo.json": `{"replicas":1,"partitions":[{"holder":["a"]}]}`})
-	writeFiles(t, map[string]string{"new.json": `{"replicas":1,"partitions":[{}]}`})
+	writeFiles(t, map[string]string{"new.json": `{"replicas":1,"partitions":[{}]}`, "seed.json": `{"replicas":1,"seed":7,"partitions":[]}`})
 	for line, want := range map[string]string{
+		"plan --from seed.json --to two --steps":         "string",
 		"plan --from state.json --to two":                "--steps as --from",
 		"plan --from two --to state.json --steps":        "--steps as --from",
 		"run --topology state.json":                      "--steps as --from",

@@ -17,27 +17,43 @@ import (
 // value at the start of data with [json.Unmarshal] or a [json.Decoder]. The
 // result wraps err. An error without a position, including nil, is returned
 // unchanged.
+//
+// For a Decoder's type error, data must not start with white space, which only
+// some versions of Go count. [Unmarshal] has no such limit.
 func JSONError(data []byte, err error) error {
-	var (
-		syntax *json.SyntaxError
-		kind   *json.UnmarshalTypeError
-		offset int64
-	)
+	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		offset = int64(len(data))
-	case errors.As(err, &syntax):
-		// Decoder.Token does not count every byte, so scan the text again.
-		_ = errors.As(json.Unmarshal(data, new(json.RawMessage)), &syntax)
-		if offset = syntax.Offset - 1; syntax.Error() == "unexpected end of JSON input" {
-			offset++
-		}
+		return at(data, int64(len(data)), err)
+	case errors.As(err, new(*json.SyntaxError)):
+		return at(data, SyntaxOffset(data), err)
 	case errors.As(err, &kind):
-		offset = kind.Offset - 1
-	default:
-		return err
+		return at(data, kind.Offset-1, err)
 	}
-	return at(data, offset, err)
+	return err
+}
+
+// SyntaxOffset returns the offset of the first byte that cannot continue a JSON
+// text, or the length of data if there is none.
+func SyntaxOffset(data []byte) int64 {
+	// Since Go 1.27, an error is at the end of the invalid character or escape
+	// sequence, so it can take a few scans to find the first invalid byte.
+	for {
+		var syntax *json.SyntaxError
+		if !errors.As(json.Unmarshal(data, new(struct{})), &syntax) || endsEarly(data, syntax) {
+			return int64(len(data))
+		}
+		data = data[:syntax.Offset-1]
+	}
+}
+
+// endsEarly reports whether the only fault of data is that it is incomplete.
+func endsEarly(data []byte, err *json.SyntaxError) bool {
+	if err.Offset == 0 || err.Error() == "unexpected end of JSON input" {
+		return true
+	}
+	// Before Go 1.27, the end of the input inside a literal is reported as a space.
+	return strings.HasPrefix(err.Error(), "invalid character ' '") && data[err.Offset-1] != ' '
 }
 
 // Unmarshal is like [json.Unmarshal], but its errors have a line and a column,
@@ -49,10 +65,14 @@ func Unmarshal(data []byte, v any, configure func(*json.Decoder)) error {
 		kind   *json.UnmarshalTypeError
 		err    error
 	)
-	if configure == nil || !json.Valid(data) { // a Decoder would copy data
-		err = json.Unmarshal(data, v)
+	// Only some versions of Go count leading white space in a Decoder's offsets.
+	value := bytes.TrimLeft(data, " \t\r\n")
+	start := int64(len(data) - len(value))
+
+	if configure == nil || !json.Valid(value) { // a Decoder would copy data
+		err = json.Unmarshal(value, v)
 	} else {
-		dec := json.NewDecoder(bytes.NewReader(data))
+		dec := json.NewDecoder(bytes.NewReader(value))
 		configure(dec)
 		err = dec.Decode(v)
 	}
@@ -60,9 +80,9 @@ func Unmarshal(data []byte, v any, configure func(*json.Decoder)) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &syntax) && strings.HasSuffix(syntax.Error(), "after top-level value"):
-		return at(data, syntax.Offset-1, errors.New("unexpected data after the JSON value"))
+		return at(data, SyntaxOffset(data), errors.New("unexpected data after the JSON value"))
 	case errors.As(err, &kind):
-		return at(data, kind.Offset-1, typeError(kind))
+		return at(data, start+kind.Offset-1, typeError(kind))
 	}
 	// The decoder does not locate an unknown field, but a unique name does.
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok && bytes.Count(data, []byte(name)) == 1 {

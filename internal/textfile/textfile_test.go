@@ -89,9 +89,12 @@ type readFunc func([]byte) (int, error)
 func (f readFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestLimit(t *testing.T) {
-	endless := readFunc(func(p []byte) (int, error) { return len(p), nil })
-	if _, err := textfile.Read(endless, 1<<20); err == nil || err.Error() != "size exceeds the limit of 1 MiB" {
-		t.Errorf("endless input: %v, want the limit", err)
+	long := bytes.NewReader(make([]byte, 4<<20))
+	if _, err := textfile.Read(struct{ io.Reader }{long}, 1<<20); err == nil || err.Error() != "size exceeds the limit of 1 MiB" {
+		t.Errorf("long input: %v, want the limit", err)
+	}
+	if long.Len() == 0 {
+		t.Error("long input: Read did not stop at the limit")
 	}
 	path, text := filepath.Join(t.TempDir(), "file"), strings.Repeat("abc", 9000)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -116,6 +119,14 @@ func TestJSONError(t *testing.T) {
 		"{\n\"a\": 1":             "line 2, column 7: ",
 		"{\n\"a\": \"\"}":         "line 2, column 7: ",
 		"":                        "line 1, column 1: ",
+
+		// Go 1.26 and 1.27 give different offsets for these.
+		"{\u201ca\u201d: 1}":     "line 1, column 2: ",
+		`{"C:\users": 1}`:        "line 1, column 7: ",
+		"{\"a\": \"\\u\"\n\n\n}": "line 1, column 10: ",
+		`{"\u1`:                  "line 1, column 6: ",
+		`{"a": -`:                "line 1, column 8: ",
+		`{"a": - `:               "line 1, column 8: ",
 	} {
 		var v map[string]int
 		for _, err := range []error{json.Unmarshal([]byte(text), &v), json.NewDecoder(strings.NewReader(text)).Decode(&v)} {
@@ -132,6 +143,8 @@ func TestUnmarshal(t *testing.T) {
 		"{} x":           "line 1, column 4: unexpected data after the JSON value",
 		"{\n\"n\": 1.5}": "line 2, column 8: n: got number 1.5, want an integer",
 		"{\n \"m\": 1}":  `line 2, column 2: unknown field "m"`,
+		"\n\n []":        "line 3, column 2: got an array, want an object",
+		"\n{} \u20ac":    "line 2, column 4: unexpected data after the JSON value",
 	} {
 		var v struct {
 			N int `json:"n"`
@@ -140,6 +153,24 @@ func TestUnmarshal(t *testing.T) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
+}
+
+// FuzzJSONError checks that the position of a syntax error does not depend on the text after it.
+func FuzzJSONError(f *testing.F) {
+	for _, seed := range []string{"", "-", `"\u1x`, `"\ud800\u1`, "{\xe2", "[1,]", "{} x", "tr e"} {
+		f.Add(seed, "\n123")
+	}
+	f.Fuzz(func(t *testing.T, text, more string) {
+		position := func(text string) string {
+			err := textfile.Unmarshal([]byte(text), new(json.RawMessage), nil)
+			position, _, _ := strings.Cut(err.Error(), ":")
+			return position
+		}
+		text += "\x00" // invalid everywhere
+		if got, want := position(text+more), position(text); got != want {
+			t.Errorf("%q fails at %s, but at %s if %q follows", text, want, got, more)
+		}
+	})
 }
 
 func TestShorten(t *testing.T) {

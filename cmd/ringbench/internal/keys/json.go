@@ -3,7 +3,6 @@ package keys
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/jsonpath"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // An object is the text of a valid JSON object, or "".
@@ -30,8 +30,8 @@ func parseObject(line []byte) (object, *lineError) {
 		return "", skip(reason)
 	}
 	if !json.Valid(line) {
-		syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(line, new(any)))
-		return "", skipf(reason, "column %d: %v", utf8.RuneCount(line[:syntax.Offset]), syntax)
+		end := min(int(textfile.SyntaxOffset(line))+1, len(line))
+		return "", skipf(reason, "column %d: %v", utf8.RuneCount(line[:end]), json.Unmarshal(line, new(any)))
 	}
 	return object(line), nil
 }

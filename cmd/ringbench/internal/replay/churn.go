@@ -124,13 +124,12 @@ func parseEvent(text []byte) (Event, error) {
 		Zone   string          `json:"zone"`
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&in); err != nil {
-		// The caller knows the line, so keep only the column.
-		return Event{}, fmt.Errorf("invalid event: %s", strings.TrimPrefix(textfile.JSONError(text, err).Error(), "line 1, "))
-	}
-	if _, err := dec.Token(); err != io.EOF {
+	if dec.Decode(new(json.RawMessage)) == nil && dec.More() {
 		return Event{}, errors.New("more than one object on the line")
+	}
+	if err := textfile.Unmarshal(text, &in, (*json.Decoder).DisallowUnknownFields); err != nil {
+		// The caller knows the line, so keep only the column.
+		return Event{}, fmt.Errorf("invalid event: %s", strings.TrimPrefix(err.Error(), "line 1, "))
 	}
 	e := Event{Op: in.Op, ID: in.ID, Zone: in.Zone}
 	var err error

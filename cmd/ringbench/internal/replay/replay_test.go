@@ -267,6 +267,7 @@ func TestMalformedChurn(t *testing.T) {
 		"":                                     `churn:1: no events; want one per line`,
 		good + `{`:                             "churn:3: invalid event",
 		good + `[]`:                            "churn:3: invalid event",
+		good + `   {"id":7}`:                   "column 10: id: got a number, want a string",
 		good + `{} {}`:                         "churn:3: more than one object",
 		good + `{"at":1,"op":"remove"}`:        "churn:3: missing field id",
 		good + `{"at":1,"op":"x","id":"a"}`:    `churn:3: op "x": want add, remove or weight`,

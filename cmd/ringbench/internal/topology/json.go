@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,12 +55,12 @@ func (p *parser) checkJSON() error {
 		return p.at(bytes.IndexRune(p.data, utf8.RuneError), errors.New("invalid UTF-8 in JSON; save the file as UTF-8"))
 	}
 	for dec := p.decoder(); ; {
-		var syntax *json.SyntaxError
+		start := dec.InputOffset()
 		switch err := dec.Decode(new(json.RawMessage)); {
 		case err == io.EOF:
 			return nil
-		case errors.As(err, &syntax):
-			return p.syntaxError(int(syntax.Offset)-1, err)
+		case errors.As(err, new(*json.SyntaxError)):
+			return p.syntaxError(int(start+textfile.SyntaxOffset(p.data[start:])), err)
 		case err != nil:
 			return p.at(len(p.data), errors.New("unexpected end of JSON; is the file truncated?"))
 		}
@@ -258,6 +259,9 @@ func decodeStrict(dec *json.Decoder, v any) error {
 	dec.DisallowUnknownFields()
 	err := dec.Decode(v)
 	if kind := new(json.UnmarshalTypeError); errors.As(err, &kind) {
+		if kind.Type.Kind() == reflect.Uint64 { // such fields are quoted, so that tools do not round them
+			return fmt.Errorf("field %q: want a uint64 in a string, not %s", kind.Field, kind.Value)
+		}
 		return fmt.Errorf("field %q: want %s, not %s", strings.TrimPrefix(kind.Field, "Node."), kind.Type, kind.Value)
 	}
 	return err

@@ -280,6 +280,7 @@ func TestInvalidTopologies(t *testing.T) {
 		{"cut JSON", "{\n\"nodes\": [\"a\",\n", "f:3: unexpected end of JSON", nil},
 		{"JSON that is not UTF-8", "[\n\"a\xff\"]", "f:2: invalid UTF-8", nil},
 		{"two values", "[\"a\"]\n[\"b\"]", "f:2: unexpected data after the topology", nil},
+		{"curly quotes", "{\"id\":\"a\"}\n{\u201cid\u201d:1}", "(column 2)", nil},
 		{"unknown field", "{\"nodes\":[\"a\"],\n\"option\":{}}", `f:2: unknown field "option"`, nil},
 		{"misspelled weight", "[\n\"a\",\n{\"id\":\"b\",\"wieght\":2}]", `f:3: json: unknown field "wieght"`, nil},
 		{"JSON weight 0", "[\n{\"id\":\"b\",\"weight\":0}]", `f:2: node "b": weight 0`, hashring.ErrWeight},

@@ -181,10 +181,10 @@ func Read(r io.Reader) ([]Line, error) {
 			return nil, fmt.Errorf("record %d: %w", len(lines)+1, &textfile.LimitError{Limit: recordMax})
 		case ended:
 			return lines, nil
-		case errors.As(err, new(*json.SyntaxError)), errors.As(err, new(*json.UnmarshalTypeError)):
-			// Decode the record again on its own line, to get its position in the file.
-			text := append(bytes.Repeat([]byte("\n"), breaks), pending.Bytes()...)
-			return nil, textfile.JSONError(text, json.NewDecoder(bytes.NewReader(text)).Decode(&l))
+		case errors.As(err, new(*json.SyntaxError)):
+			return nil, recordError(pending.Bytes(), breaks)
+		case errors.As(err, new(*json.UnmarshalTypeError)):
+			return nil, recordError(pending.Bytes()[:d.InputOffset()-start], breaks)
 		case err != nil:
 			return nil, err
 		}
@@ -192,4 +192,10 @@ func Read(r io.Reader) ([]Line, error) {
 		line, _ := textfile.Position(pending.Next(int(size)), size)
 		lines, breaks = append(lines, l), breaks+line-1
 	}
+}
+
+// recordError decodes an invalid record again after its line ends, to get its position in the file.
+func recordError(record []byte, breaks int) error {
+	text := append(bytes.Repeat([]byte("\n"), breaks), record...)
+	return textfile.Unmarshal(text, new(Line), nil)
 }
