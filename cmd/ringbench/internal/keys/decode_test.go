@@ -91,10 +91,14 @@ func TestBinaryFilesAreRejectedByName(t *testing.T) {
 	}
 }
 
-// endless repeats its text.
-type endless string
-
-func (e endless) Read(p []byte) (int, error) { return copy(p, e), nil }
+// repeat returns a stream of n copies of text.
+func repeat(text string, n int) io.Reader {
+	copies := make([]io.Reader, n)
+	for i := range copies {
+		copies[i] = strings.NewReader(text)
+	}
+	return io.MultiReader(copies...)
+}
 
 func TestOversizedInputIsRejected(t *testing.T) {
 	if testing.Short() {
@@ -104,9 +108,9 @@ func TestOversizedInputIsRejected(t *testing.T) {
 		in   io.Reader
 		want string
 	}{
-		"endless line": {endless(strings.Repeat("x", 1<<16)), "no line break in 64 MiB"},
-		"gzip bomb":    {endless(pack(t, strings.Repeat(strings.Repeat("x", 999)+"\n", 4000))), "expands more than 250 times"},
-		"zstd window":  {strings.NewReader("\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00"), "window exceeds the limit"},
+		"long line":   {repeat(strings.Repeat("x", 1<<20), 128), "no line break in 64 MiB"},
+		"gzip bomb":   {repeat(pack(t, strings.Repeat(strings.Repeat("x", 999)+"\n", 4000)), 128), "expands more than 250 times"},
+		"zstd window": {strings.NewReader("\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00"), "window exceeds the limit"},
 	} {
 		_, err := source(t, "-", "lines", "").Load(t.Context(), keys.Config{Stdin: tt.in})
 		if !errors.Is(err, keys.ErrTooLarge) || !strings.Contains(err.Error(), tt.want) {

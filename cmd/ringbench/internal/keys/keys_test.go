@@ -45,7 +45,11 @@ func mustLoad(t *testing.T, text, format string) *keys.Set {
 func pack(t testing.TB, text string) string {
 	t.Helper()
 	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
+	// The ratio of the default level varies widely between versions of Go.
+	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if _, err := io.WriteString(z, text); err != nil {
 		t.Fatal(err)
 	}
