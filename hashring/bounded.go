@@ -23,6 +23,8 @@ import (
 // A Bounded tracks changes to its ring automatically, and skips the nodes that
 // [Bounded.SetHealthy] has marked unhealthy. It is safe for concurrent use, and
 // acquiring a lease takes a lock only after the ring has changed.
+//
+// Encoders return an error for a Bounded. Encode the arguments of its constructor instead.
 type Bounded struct {
 	noEncoding
 	ring  *Ring

@@ -2,6 +2,7 @@ package hashring_test
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/gob"
 	"encoding/json"
 	"encoding/xml"
@@ -54,11 +55,31 @@ func survives[T any](t *testing.T, v T) {
 	})
 }
 
-func isRejected[T any](t *testing.T, v T) {
+// refuses reports whether err is the refusal of a marshaling method, with the given advice.
+func refuses(err error, advice string) bool {
+	return errors.Is(err, errors.ErrUnsupported) && strings.Contains(err.Error(), advice)
+}
+
+type marshaler interface {
+	encoding.TextMarshaler
+	encoding.BinaryMarshaler
+}
+
+func isRejected[T marshaler](t *testing.T, v T) {
 	t.Helper()
+	const advice = "encode the arguments of its constructor"
+	for _, method := range []func() ([]byte, error){v.MarshalText, v.MarshalBinary} {
+		if _, err := method(); !refuses(err, advice) {
+			t.Errorf("a method of %T: got %v, want ErrUnsupported with advice", v, err)
+		}
+	}
+	// Since Go 1.27, encoding/json replaces an error that wraps ErrUnsupported.
+	if data, err := json.Marshal(v); err == nil {
+		t.Errorf("json of %T: got %s, want an error", v, data)
+	}
 	through(v, func(encoder string, _ T, err error) {
-		if !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("%s of %T: got %v, want ErrUnsupported", encoder, v, err)
+		if encoder != "json" && !refuses(err, advice) {
+			t.Errorf("%s of %T: got %v, want ErrUnsupported with advice", encoder, v, err)
 		}
 	})
 }
@@ -91,8 +112,13 @@ func TestStandardEncodersLoseNothing(t *testing.T) {
 			t.Errorf("%s of a Delta: got the flows %v, and %v from Moves", encoder, got.Flows, err)
 		}
 	})
-	if err := json.Unmarshal(testenv.Must(json.Marshal(r)), new(hashring.Ring).Snapshot()); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("decoding into a shared snapshot = %v, want ErrUnsupported", err)
+
+	data, shared := testenv.Must(json.Marshal(r)), new(hashring.Ring).Snapshot()
+	if err := shared.UnmarshalJSON(data); !refuses(err, "decode into a zero Snapshot") {
+		t.Errorf("decoding into a shared snapshot = %v, want ErrUnsupported with advice", err)
+	}
+	if json.Unmarshal(data, shared) == nil {
+		t.Error("encoding/json decodes into a shared snapshot")
 	}
 }
 
@@ -102,9 +128,12 @@ func TestRingPassedByValueIsRejected(t *testing.T) {
 	c := new(config)
 	testenv.Must(0, c.Ring.Add(hashring.Node{ID: "a"}))
 	byValue := reflect.ValueOf(c).Elem().Interface() // go vet rejects a plain copy
+	if _, err := xml.Marshal(byValue); !refuses(err, "use a *Ring") {
+		t.Errorf("xml by value: got %v, want ErrUnsupported with advice", err)
+	}
 	for name, marshal := range map[string]func(any) ([]byte, error){"json": json.Marshal, "xml": xml.Marshal} {
-		if data, err := marshal(byValue); !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("%s by value: got %s, %v; want ErrUnsupported", name, data, err)
+		if data, err := marshal(byValue); err == nil {
+			t.Errorf("%s by value: got %s, want an error", name, data)
 		}
 		if data, err := marshal(c); err != nil || !bytes.Contains(data, []byte("fingerprint")) {
 			t.Errorf("%s by pointer: got %s, %v; want the ring", name, data, err)

@@ -39,6 +39,8 @@ const (
 // the paper. A key with hash h belongs to the node in slot floor(h * size / 2^64).
 //
 // If another placement has already divided the keys, use a different hash; see [Placement].
+//
+// Encoders return an error for a Maglev. Encode the arguments of its constructor instead.
 type Maglev struct {
 	noEncoding
 	narrow []uint16 // the table if node indexes fit in 16 bits, or nil

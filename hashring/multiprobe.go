@@ -35,6 +35,8 @@ const (
 // broken by probe number and then by node ID.
 //
 // If another placement has already divided the keys, use a different hash; see [Placement].
+//
+// Encoders return an error for a MultiProbe. Encode the arguments of its constructor instead.
 type MultiProbe struct {
 	noEncoding
 	points  []uint64 // sorted by position, then by id

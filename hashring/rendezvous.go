@@ -40,6 +40,8 @@ import (
 // rule out nodes that cannot win.
 //
 // If another placement has already divided the keys, use a different hash; see [Placement].
+//
+// Encoders return an error for a Rendezvous. Encode the arguments of its constructor instead.
 type Rendezvous struct {
 	noEncoding
 	seeds   []uint64  // by ID, after mixStart

@@ -28,7 +28,7 @@ type Ring struct {
 
 // A Snapshot is an immutable view of a [Ring] at one point in time. It has the same
 // read methods as Ring, and is safe for concurrent use. The zero Snapshot is an empty
-// ring with the default [Options].
+// ring with the default [Options]. Decode only into a zero Snapshot, or into a Ring.
 type Snapshot struct {
 	opts Options
 	mask uint64

@@ -67,6 +67,8 @@ func (s Shards) Get(key string) string {
 //
 // The default selector of gomemcache is CRC-32 modulo the number of servers, so
 // replacing it with any consistent placement moves most keys once.
+//
+// Encoders return an error for a Selector. Encode the arguments of its constructor instead.
 type Selector struct {
 	noEncoding
 	picker  Picker

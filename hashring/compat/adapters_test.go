@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"encoding"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
@@ -148,11 +149,20 @@ func TestEachReachesEveryLiveServer(t *testing.T) {
 }
 
 func TestEncodersRejectTablesAndSelectors(t *testing.T) {
-	for _, v := range []any{compat.Table{}, new(compat.Selector)} {
-		for _, marshal := range []func(any) ([]byte, error){json.Marshal, xml.Marshal} {
-			if data, err := marshal(v); !errors.Is(err, errors.ErrUnsupported) {
-				t.Errorf("%T encodes as %q, %v; want ErrUnsupported", v, data, err)
+	type marshaler interface {
+		encoding.TextMarshaler
+		encoding.BinaryMarshaler
+	}
+	for _, v := range []marshaler{compat.Table{}, new(compat.Selector)} {
+		toXML := func() ([]byte, error) { return xml.Marshal(v) }
+		for _, marshal := range []func() ([]byte, error){v.MarshalText, v.MarshalBinary, toXML} {
+			if data, err := marshal(); !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "encode the arguments") {
+				t.Errorf("%T encodes as %q, %v; want ErrUnsupported with advice", v, data, err)
 			}
+		}
+		// Since Go 1.27, encoding/json replaces an error that wraps ErrUnsupported.
+		if data, err := json.Marshal(v); err == nil {
+			t.Errorf("JSON of %T = %s, want an error", v, data)
 		}
 	}
 }

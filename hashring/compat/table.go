@@ -21,6 +21,8 @@ type Picker interface {
 // A Table maps keys to nodes as another system does. It is immutable and safe for
 // concurrent use. Build a new Table when the nodes change, and use [Table.Successors] to
 // skip a failed one. The zero Table has no nodes.
+//
+// Encoders return an error for a Table. Encode the arguments of its constructor instead.
 type Table struct {
 	noEncoding
 	opts    Options
