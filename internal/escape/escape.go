@@ -52,12 +52,13 @@ func Lines(s string) string {
 }
 
 // JSON replaces the unprintable characters in the output of encoding/json with
-// \u escapes. The result decodes to the same value.
+// \u escapes. The result decodes to the same value. It also escapes U+FFFD, the
+// replacement for invalid UTF-8, which only some versions of Go do.
 func JSON(text []byte) []byte {
 	safe := make([]byte, 0, len(text))
 	for _, r := range string(text) {
 		switch {
-		case r == '\n' || strconv.IsPrint(r):
+		case r == '\n', strconv.IsPrint(r) && r != utf8.RuneError:
 			safe = utf8.AppendRune(safe, r)
 		case r > 0xffff:
 			high, low := utf16.EncodeRune(r)

@@ -30,6 +30,7 @@ func TestTerminal(t *testing.T) {
 func TestJSON(t *testing.T) {
 	check(t, func(s string) string { return string(escape.JSON([]byte(s))) }, map[string]string{
 		"\"\u00e9\u009b\u202e\U000e0001\"\n": "\"\u00e9" + `\u009b\u202e\udb40\udc01"` + "\n",
+		"\"\ufffd\"":                         `"\ufffd"`,
 	})
 }
 

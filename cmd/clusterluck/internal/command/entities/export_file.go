@@ -2,6 +2,7 @@ package entities
 
 import (
 	"bufio"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -241,9 +242,12 @@ func parseLine(text string) (line exportLine, _ error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	err := d.Decode(&line)
 	var mismatch *json.UnmarshalTypeError
+	var corrupt base64.CorruptInputError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return line, err
+	case errors.As(err, &corrupt): // since Go 1.27, it is also a mismatch
+		return line, fmt.Errorf("invalid JSON: %w", corrupt)
 	case errors.As(err, &mismatch):
 		return line, memberError(mismatch)
 	case err != nil:
@@ -264,7 +268,9 @@ func parseLine(text string) (line exportLine, _ error) {
 
 // memberError restates the mismatch of a member of an [exportLine] without the names of Go types.
 func memberError(e *json.UnmarshalTypeError) error {
-	name := e.Field[strings.LastIndex(e.Field, ".")+1:]
+	// Depending on the version of Go, the path starts with an embedded struct or ends with an index.
+	path := strings.NewReplacer("jsonKey.", "", "jsonState.", "").Replace(e.Field)
+	name, _, _ := strings.Cut(path, ".")
 	if kind := e.Type.Kind(); kind == reflect.Int || kind == reflect.Uint32 {
 		return fmt.Errorf("%q must be an integer, got a JSON %.40s", name, e.Value)
 	}

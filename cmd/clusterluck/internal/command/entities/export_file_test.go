@@ -60,6 +60,17 @@ func TestFormat1ExportOpens(t *testing.T) {
 	}
 }
 
+// People compare exports with diff, so their text must not depend on the version of Go.
+func TestExportText(t *testing.T) {
+	const want = "{\"key\":\"caf\u00e9" + `","state":{"N":1},"crc":2222674550,"export":1}
+{"key":"\ufffd\n","key_base64":"/wo=","state":"AP8=","state_cbor":"QgD/"}
+{"key":"corrupt","state":null,"state_cbor":"/w==","total":3}
+`
+	if got := writeExport(t, testEntries, true); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
 func TestExportSavedAgainReadsAlike(t *testing.T) {
 	export := writeExport(t, testEntries, true)
 	wide := "\xff\xfe"
@@ -104,6 +115,8 @@ func TestMalformedExportIsRefusedWithItsLine(t *testing.T) {
 	for text, want := range map[string]string{
 		good + `{"key":42,"state":1}`:              `line 3: "key" must be a string`,
 		`{"key":"a","state":1,"export":4}`:         "format version 4",
+		`{"key":"a","state_cbor":"Q!=="}`:          "illegal base64 data at input byte 1",
+		`{"key":"a","state_cbor":["x"]}`:           `"state_cbor" must be a string`,
 		good + `{"state":1}`:                       `line 3: missing "key"`,
 		good + `{"key":"b"}`:                       `line 3: key "b": missing "state"`,
 		good + `{"key":"b","state":1},`:            `line 3: unexpected ","`,
