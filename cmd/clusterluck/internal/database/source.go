@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"os"
 	"regexp"
@@ -26,7 +27,9 @@ var (
 	errEscaping = errors.New("invalid database URL: check its port, and percent-encode any of @ / ? # % and space in its password")
 	errPostgres = errors.New("invalid PostgreSQL URL: check its quoting, its parameters, the files that they name, and the PG environment variables")
 	errMySQL    = errors.New("invalid MySQL URL: it must name a database, and have only parameters of go-sql-driver/mysql, such as tls=true")
-	errNoFile   = errors.New("the SQLite file of the database URL does not exist")
+	errNamedTLS = errors.New("invalid MySQL URL: its tls or serverPubKey has a name that only the program has registered; " +
+		"use tls=true, and for a private CA set SSL_CERT_FILE to its certificate, or add that to the system's roots")
+	errNoFile = errors.New("the SQLite file of the database URL does not exist")
 )
 
 var (
@@ -50,6 +53,12 @@ var (
 	// networkPattern matches the address in a data source name of MySQL, to which programs add mysql:// to
 	// select their driver.
 	networkPattern = regexp.MustCompile(`(^|@)(tcp[46]?|unix)\([^@]*\)/[^@]*$`)
+
+	// postgresUserPattern matches a URL up to the end of its password. As in libpq, that may have a ? or a #.
+	postgresUserPattern = regexp.MustCompile(`^\w+://[^:@/?#]*:[^@/]*@`)
+
+	// registeredPattern matches the driver's errors for the name of a TLS configuration or of a public key.
+	registeredPattern = regexp.MustCompile(`^invalid value / unknown (config|server pub key) name`)
 
 	// credentialPattern matches the parameters whose values may have an @.
 	credentialPattern = regexp.MustCompile(`[?&](user|password)=[^&]*`)
@@ -121,7 +130,10 @@ func (e engine) newPool(source string) (*sql.DB, error) {
 }
 
 func parsePostgres(source string) (*pgx.ConnConfig, error) {
-	if hasStrayAt(source) {
+	// In "postgres://h:1?password=a@b", the driver would take the end of the password for the host.
+	_, query, _ := strings.Cut(postgresUserPattern.FindString(source), "?")
+	withoutUser := postgresUserPattern.ReplaceAllString(source, "postgres://")
+	if passwordPattern.MatchString(query) || hasStrayAt(withoutUser) {
 		return nil, errEscaping
 	}
 	c, err := pgx.ParseConfig(source)
@@ -163,8 +175,12 @@ func parseMySQL(source string) (*mysql.Config, error) {
 	if err != nil || hasStrayAt(source) {
 		return nil, errEscaping
 	}
+	address := u.Host
+	if address != "" && u.Port() == "" { // the driver would put an IPv6 address in brackets again
+		address = net.JoinHostPort(u.Hostname(), "3306")
+	}
 	database := url.PathEscape(strings.TrimPrefix(u.Path, "/"))
-	c, err := parseMySQLName(fmt.Sprintf("tcp(%s)/%s?%s", u.Host, database, u.Query().Encode()))
+	c, err := parseMySQLName(fmt.Sprintf("tcp(%s)/%s?%s", address, database, u.Query().Encode()))
 	if err != nil {
 		return nil, err
 	}
@@ -178,6 +194,9 @@ func parseMySQLName(name string) (*mysql.Config, error) {
 		return nil, errMySQL
 	}
 	c, err := mysql.ParseDSN(name)
+	if err != nil && registeredPattern.MatchString(err.Error()) {
+		return nil, errNamedTLS
+	}
 	if err != nil || c.DBName == "" || strings.Contains(c.DBName, "@") {
 		return nil, errMySQL
 	}

@@ -39,6 +39,9 @@ func TestSources(t *testing.T) {
 		"host=h port=1 user=u password = SECRET dbname=d": "pg u h:1 d",
 		"mysql://u:SECRET@h/d?loc=Europe/Paris":           "mysql u h:3306 d",
 		"mysql://u@[::1]:1/d":                             "mysql u [::1]:1 d",
+		"mysql://u@[::1]/d":                               "mysql u [::1]:3306 d",
+		"mysql://u@[fe80::1%25lo]:/d":                     "mysql u [fe80::1%lo]:3306 d",
+		"postgres://u:a#b?SECRET@[::1]:1/d":               "pg u ::1:1 d",
 		"mysql:SECRET@tcp(h:1)/d":                         "mysql mysql h:1 d",
 		"mysql://u:SECRET@tcp(h:1)/d":                     "mysql u h:1 d",
 		"mysql://u@tcp(h)/d":                              "mysql u h:3306 d",
@@ -49,28 +52,40 @@ func TestSources(t *testing.T) {
 		"file:a%20b.db":                                   "sqlite a b.db",
 		"source.go":                                       "sqlite source.go",
 
-		"redis://u:SECRET@h/0":            errForm.Error(),
-		"postgres://u:1/SECRET@h/d":       errEscaping.Error(),
-		"mysql://u:SECRET%@h/d":           errEscaping.Error(),
-		"postgres://u:SECRET@h:port/d":    errPostgres.Error(),
-		"host=h user= password=SECRET":    errPostgres.Error(),
-		"mysql://u@h/d?password=SECRET":   errMySQL.Error(),
-		"mysql://u@h/d?ssl-mode=REQUIRED": errMySQL.Error(),
-		"u@/d?strict=true":                errMySQL.Error(),
-		"mysql://u:SECRET@h":              errMySQL.Error(),
-		"u:a@/SECRET@tcp(h)":              errMySQL.Error(),
-		`"postgres://u:SECRET@h:5432/d"`:  errQuoted.Error(),
-		"'u:SECRET@tcp(h)/d'":             errQuoted.Error(),
-		"jdbc:postgresql://u:SECRET@h/d":  errForm.Error(),
-		"postgres:/u:SECRET@h/d":          errForm.Error(),
-		"u:SECRET@h:5432/d":               errForm.Error(),
-		"dbname=postgres://u:SECRET@h/d":  errPostgres.Error(),
+		"redis://u:SECRET@h/0":             errForm.Error(),
+		"postgres://u:1/SECRET@h/d":        errEscaping.Error(),
+		"mysql://u:SECRET%@h/d":            errEscaping.Error(),
+		"postgres://u:SECRET@h:port/d":     errPostgres.Error(),
+		"host=h user= password=SECRET":     errPostgres.Error(),
+		"mysql://u@h/d?password=SECRET":    errMySQL.Error(),
+		"mysql://u@h/d?ssl-mode=REQUIRED":  errMySQL.Error(),
+		"mysql://u@h/d?tls=private":        errNamedTLS.Error(),
+		"u@tcp(h)/d?serverPubKey=private":  errNamedTLS.Error(),
+		"postgres://h:1?password=a@SECRET": errEscaping.Error(),
+		"postgres://u:a?b@SECRET?c=@h/d":   errEscaping.Error(),
+		"u@/d?strict=true":                 errMySQL.Error(),
+		"mysql://u:SECRET@h":               errMySQL.Error(),
+		"u:a@/SECRET@tcp(h)":               errMySQL.Error(),
+		`"postgres://u:SECRET@h:5432/d"`:   errQuoted.Error(),
+		"'u:SECRET@tcp(h)/d'":              errQuoted.Error(),
+		"jdbc:postgresql://u:SECRET@h/d":   errForm.Error(),
+		"postgres:/u:SECRET@h/d":           errForm.Error(),
+		"u:SECRET@h:5432/d":                errForm.Error(),
+		"dbname=postgres://u:SECRET@h/d":   errPostgres.Error(),
 	} {
 		if got, _ := fieldsOf(source); got != want {
 			t.Errorf("%s: got %q, want %q", source, got, want)
 		}
 		if got, want := HasPassword(source), strings.Contains(source, "SECRET"); got != want {
 			t.Errorf("HasPassword(%q) = %v", source, got)
+		}
+	}
+}
+
+func TestPostgresPasswordNeedsOnlyTheEscapesOfTheDriver(t *testing.T) {
+	for _, want := range []string{"a#b", "a?b", "#", "1?a=b&c:d"} {
+		if shown, got := fieldsOf("postgres://u:" + want + "@h/d?sslmode=disable"); got != want {
+			t.Errorf("got the password %q, want %q: %s", got, want, shown)
 		}
 	}
 }
