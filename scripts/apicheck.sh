@@ -5,9 +5,11 @@
 #
 # The API includes the root module's internal packages that a release's commands
 # import: "go get -tool" builds a command with its user's version of the root.
+# Those that its tests import must keep their paths: a user's "go mod tidy" loads them.
 set -euo pipefail
 shopt -s inherit_errexit 2>/dev/null || true # bash 4.4 and later
 cd "$(dirname "$0")/.."
+. scripts/modules.sh
 . scripts/released.sh
 export LC_ALL=C
 
@@ -23,6 +25,17 @@ libraries() {
 internals() {
 	go -C "$1" list -f '{{join .Imports "\n"}}' ./cmd/clusterluck/... ./cmd/ringbench/... |
 		sed -n "s|^$module/internal/|internal/|p" | sort -u
+}
+
+# lost_paths TREE prints the root module's internal packages that TREE's other released modules
+# import, and that no longer exist. Like "go mod tidy", it includes tests and ignores build tags.
+lost_paths() {
+	local dir
+	for dir in "${released[@]:1}"; do
+		[ ! -d "$1/$dir" ] || find "$1/$dir" -name '*.go' -exec sed -n "s|.*\"$module/\(internal/[^\"]*\)\"\$|\1|p" {} +
+	done | sort -u | while read -r dir; do
+		compgen -G "$dir/*.go" >/dev/null || echo "$dir: removed, which breaks go mod tidy"
+	done
 }
 
 # compare TREE DIR FLAG prints the incompatible changes in DIR since TREE. FLAG tells apidiff
@@ -86,6 +99,7 @@ for release in $releases; do
 	{
 		for dir in $dirs; do compare "$tmp/$release" "$dir" -m; done
 		for dir in $shared; do compare "$tmp/$release" "$dir" -allow-internal; done
+		lost_paths "$tmp/$release"
 		literals "$tmp/$release"
 	} >"$tmp/breaks"
 	commands "$tmp/$release" "$tmp/old.usage"
