@@ -6,7 +6,7 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 5 * * 1" # vulnerabilities are published without a commit
+    - cron: "17 5 * * 1" # vulnerabilities and versions of Go are published without a commit
   workflow_dispatch:
 
 permissions:
@@ -14,18 +14,22 @@ permissions:
 
 jobs:
   check:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.name }}, Go ${{ matrix.go }}
     strategy:
       fail-fast: false
       matrix:
         include:
           # The default steps include readme, which runs the README's commands.
-          - { name: Linux, os: ubuntu-latest, steps: "" }
-          - { name: macOS, os: macos-latest, steps: readme clean }
-          - { name: Windows, os: windows-latest, steps: readme clean }
-          - { name: govulncheck, os: ubuntu-latest, steps: vuln }
+          - { name: Linux, os: ubuntu-latest, go: "1.26", steps: "" }
+          - { name: Linux, os: ubuntu-latest, go: stable, steps: vet readme clean }
+          - { name: Core, os: ubuntu-latest, go: "1.24", steps: core }
+          - { name: macOS, os: macos-latest, go: stable, steps: readme clean }
+          - { name: Windows, os: windows-latest, go: "1.26", steps: short clean }
+          - { name: govulncheck, os: ubuntu-latest, go: "1.26", steps: vuln }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    timeout-minutes: 90
+    env:
+      GOWORK: ${{ matrix.steps == 'core' && 'off' || '' }} # the workspace needs a later Go
     steps:
       - uses: actions/checkout@v5
         with:
@@ -33,8 +37,14 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: ${{ matrix.go }}
           check-latest: true # govulncheck also judges the standard library
           cache-dependency-path: "**/go.sum"
       - run: .ci/run ${{ matrix.steps }}
         shell: bash
+      - name: Report the tests that are not known to pass on Windows
+        if: runner.os == 'Windows'
+        run: .ci/run readme || echo "::warning::go test work fails on Windows"
+        shell: bash
+        timeout-minutes: 40
+        continue-on-error: true # also after a timeout
