@@ -14,6 +14,8 @@ import (
 
 // A From identifies the sender of a message. A handler that defers its reply keeps the
 // From and calls [From.Reply] later.
+//
+// A From is valid only in its process, so encoders return an error for it.
 type From struct {
 	node string
 	role transport.Role
@@ -265,6 +267,8 @@ func retainable(value any) any {
 
 // A Payload is a request that has not been decoded yet. It is passed to the
 // [Server.HandleAny] fallback, which can choose a type based on the event.
+//
+// Encoders return an error for a Payload. To forward or store it, call [Payload.Decode] first.
 type Payload struct {
 	k     Kernel
 	value any
