@@ -49,8 +49,10 @@ func (a StoreAdmin) Get(ctx context.Context, kind, key string) (Snapshot, error)
 	return Snapshot(r.Snapshot), err
 }
 
-// Erase is like [Admin.Erase]. A running host cannot commit the state that it still has, but its views may show
-// that state for 2 more seconds. It stops the key's messages as [StoreAdmin.Drop] does.
+// Erase is like [Admin.Erase]. A running host cannot commit the state that it still has. Erase can take a second,
+// after which no replica of package service starts a message or an alarm from that state. Their calls stop getting
+// it within 5 seconds. Any other host may pass it to the key's next handler, and to those of Peek for 2 seconds.
+// It stops the key's messages as [StoreAdmin.Drop] does.
 // The error wraps [ErrIncomplete] if updates of the key overtake the erasure until ctx ends.
 func (a StoreAdmin) Erase(ctx context.Context, kind, key string) (found bool, err error) {
 	r, err := a.do(ctx, admin.EraseEvent, admin.Request{Kind: kind, Key: []byte(key)})
