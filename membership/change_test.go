@@ -250,3 +250,12 @@ func TestInsertIsNotTransitive(t *testing.T) {
 		}
 	})
 }
+
+func TestNodesAgreeOnAnInsertedNodeThatIsNotRunning(t *testing.T) {
+	ring(t, 2, func(w *world) {
+		w.Add("n3")
+		w.Kill("n3")
+		w.ok("insert", w.Node("n1").Insert(w.Context(), node("n3", 0)))
+		w.wantRing("n1 n2 n3", "n1", "n2")
+	})
+}

@@ -45,7 +45,8 @@ func (c *Cluster) WaitAgree() {
 //   - Nodes that are in the same ring and can reach each other list the same members,
 //     with the same weights, addresses, zones and metadata.
 //   - Each node sees the members that it can reach as alive, and sees those that are
-//     not running or are across a partition as down or stopped.
+//     not running or are across a partition as down or stopped. One that is not running
+//     may also be unheard.
 //   - So does each client that can reach a member, and its ring is current.
 //
 // Otherwise the error lists the differences.
@@ -115,6 +116,7 @@ func (v *view) wrong(c *Cluster) (lines []error) {
 		}
 		away := m.Status == membership.StatusDown || m.Status == membership.StatusStopped
 		switch {
+		case !n.runs() && m.Status == membership.StatusUnheard: // it is never reached, and so never declared down
 		case !n.runs() && !away:
 			lines = append(lines, fmt.Errorf("%s sees %s as %s, but it is not running", v.node.id, n.id, m.Status))
 		case n.runs() && n.side != v.node.side && !away:
