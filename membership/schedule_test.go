@@ -66,12 +66,13 @@ type schedule struct {
 	dice *rand.Rand
 	did  []string
 
-	ids      []string
-	disks    bool
-	eviction membership.Eviction
-	moves    map[string]int
-	hung     []*genserver.Server
-	monitors []monitor
+	ids        []string
+	disks      bool
+	eviction   membership.Eviction
+	seedLeaves bool // at the end of each series of steps; few random ones let it return afterward
+	moves      map[string]int
+	hung       []*genserver.Server
+	monitors   []monitor
 }
 
 // A monitor is one run's monitor of a server of another.
@@ -87,6 +88,7 @@ func newSchedule(t *testing.T, seed uint64) *schedule {
 	if seed&4 != 0 {
 		s.eviction.After = 20 * time.Second
 	}
+	s.seedLeaves = seed%3 == 0
 	members := 5
 	if seed%5 == 0 {
 		members = 12 // above the mesh limit, and too many to be neighbors
@@ -139,6 +141,10 @@ func (s *schedule) play(w *world) {
 				return
 			}
 		}
+		if seed := s.latest[onlySeed]; s.seedLeaves && seed.runs() {
+			s.note("the seed leaves")
+			s.leaveAndClose(seed)
+		}
 		s.settle()
 		if s.t.Failed() {
 			return
@@ -168,8 +174,7 @@ func (s *schedule) step() {
 
 	switch op {
 	case "leave":
-		_, _ = o.Leave(s.Context())
-		s.close(o)
+		s.leaveAndClose(o)
 	case "close":
 		s.close(o)
 	case "kill":
@@ -222,6 +227,11 @@ func (s *schedule) stepOfPair(op string, o *observer) {
 	case "hang":
 		s.flood(other, o)
 	}
+}
+
+func (s *schedule) leaveAndClose(o *observer) {
+	_, _ = o.Leave(s.Context()) // the node is out even if no member acknowledges that
+	s.close(o)
 }
 
 // close closes a node, and checks that it routes no key afterward, although its servers still run.
