@@ -11,3 +11,6 @@ func (tx *Tx[S]) Queued() bool { return tx.t.delivery != nil }
 
 // FromMemory reports whether the transaction is that of a message that was sent in memory mode.
 func (tx *Tx[S]) FromMemory() bool { return tx.Queued() && tx.t.client != 0 }
+
+// Receipt returns the numbers under which the key's metadata records a call or a message from memory.
+func (tx *Tx[S]) Receipt() (client, seq uint64) { return tx.t.client, tx.t.seq }

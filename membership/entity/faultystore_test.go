@@ -51,6 +51,9 @@ type storeOp struct {
 	key    string
 	commit entity.Commit // of opCommit
 	rows   entity.Rows   // of opWriteRows
+
+	old     uint64  // the version that opCommit or opSwap replaces
+	version *uint64 // that one of those or opFetch has returned, once it has run
 }
 
 type opName int
@@ -116,8 +119,15 @@ func loseReply(commit func() error) error { return errors.Join(commit(), io.ErrU
 // through runs an operation with the faults of s.
 func through[T any](ctx context.Context, s *faultyStore, op storeOp, run func() (T, error)) (none T, _ error) {
 	var result T
+	op.version = new(uint64)
 	err := s.do(ctx, op, func() (err error) {
 		result, err = run()
+		switch r := any(result).(type) {
+		case uint64:
+			*op.version = r
+		case entity.Record:
+			*op.version = r.Version
+		}
 		return err
 	})
 	if err != nil {
@@ -249,12 +259,12 @@ func (s *faultyStore) Fetch(ctx context.Context, kind, key string) (entity.Recor
 }
 
 func (s *faultyStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	op := storeOp{name: opSwap, kinds: []string{kind}, key: key}
+	op := storeOp{name: opSwap, kinds: []string{kind}, key: key, old: old}
 	return through(ctx, s, op, func() (uint64, error) { return s.Memory.Swap(ctx, kind, key, old, state) })
 }
 
 func (s *faultyStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	op := storeOp{name: opCommit, kinds: []string{c.Kind}, key: c.Key, commit: c}
+	op := storeOp{name: opCommit, kinds: []string{c.Kind}, key: c.Key, commit: c, old: c.Old}
 	return through(ctx, s, op, func() (uint64, error) { return s.Memory.Commit(context.WithoutCancel(ctx), c) })
 }
 

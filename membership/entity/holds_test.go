@@ -87,6 +87,56 @@ func TestMoveRepeatsNoMessageOfABusyKey(t *testing.T) {
 	})
 }
 
+// The previous owner learns of a move later than the new one, and starts a job meanwhile.
+func TestNewOwnerWaitsForThePreviousOneToLearnOfAMove(t *testing.T) {
+	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		key := b.keyOf("n2")
+		b.drain("n2")
+		b.deposit(key, 1, 1)
+		elapse(5 * time.Second)
+		var j journal
+		b.onDeposit.Store(j.hook(3*time.Second, nil))
+
+		b.Network().Hold("n1", "n2")
+		b.succeed(b.hosts["n2"].Resume(t.Context()))
+		elapse(50 * time.Millisecond)
+		b.succeed(deposit.Enqueue(t.Context(), b.store, key, 1))
+		b.hosts["n1"].Wake(key)
+		j.await(t, 1, 90*time.Millisecond)
+		b.Network().Heal("n1", "n2")
+
+		b.enqueueEach(1, key)
+		elapse(15 * time.Second)
+		j.wantFirstAttempts(t, 2)
+		b.wantBalance(key, 3)
+	})
+}
+
+// A message that comes straight from its sender runs without a lease at first.
+func TestUnleasedMessageHoldsItsKeyThroughAMove(t *testing.T) {
+	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		key := b.keyOf("n2")
+		var j journal
+		b.onDeposit.Store(j.hook(3*time.Second, nil))
+		b.scripts.Store(script("send"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			deposit.Send(tx, key, 1)
+			return nil, nil
+		})
+		testenv.Must(runScript.Call(t.Context(), b.Node("n1"), "sender", "send"))
+		j.await(t, 1, 200*time.Millisecond)
+
+		go b.hosts["n2"].Drain(t.Context())
+		elapse(500 * time.Millisecond) // the new owner has read the leases
+		if n := b.leasedRows(); n != 0 {
+			t.Fatalf("got %d leases, want none yet", n)
+		}
+		b.enqueueEach(1, key)
+		elapse(15 * time.Second)
+		j.wantFirstAttempts(t, 2)
+		b.wantBalance(key, 2)
+	})
+}
+
 // A relay has no store, so its message has no row, and reaches the entity without the owner's scheduler.
 var (
 	relayDeposit = entity.Method[string, struct{}]{Kind: "relay", Name: "deposit"}

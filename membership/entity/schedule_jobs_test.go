@@ -10,7 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// This file holds the second kind of the schedules, whose handlers call a slow and limited service.
+// This file holds the second kind of the schedules, whose handlers call a slow and limited service, and then
+// read another entity.
 
 const (
 	jobCount    = 40
@@ -85,7 +86,11 @@ func (s *schedule) jobKind(host string, store entity.Store) entity.Kind[int] {
 			return struct{}{}, entity.RetryAfter(time.Second)
 		}
 		*tx.State++
-		return struct{}{}, spend(ctx, work)
+		if err := spend(ctx, work); err != nil {
+			return struct{}{}, err
+		}
+		_, err := readJob.Call(ctx, tx.Node(), "sender", struct{}{})
+		return struct{}{}, err
 	}
 	return entity.Kind[int]{
 		Name: "job", Store: store,

@@ -113,10 +113,7 @@ func (m *billingModel) drop(ctx context.Context, a entity.Admin, r *rand.Rand) e
 		return err
 	}
 	m.update(func() { inv.optional = true })
-	defer m.s.runs.noteRepair(entityName{customerKind, inv.Key}, time.Now())
-	if inv.webhook { // a drop that fails can still take effect
-		defer m.s.runs.excuseOnly(causeDrop, entityName{customerKind, inv.Key})(time.Second)
-	}
+	m.s.runs.noteDrop(id)
 	calm := m.s.watchOutages()
 	found, err := a.Drop(ctx, customerKind, id)
 	if found && err == nil && calm() && !inv.webhook { // a webhook has a second message
@@ -206,11 +203,10 @@ func (m *billingModel) noteDropped(invoices []*invoice) {
 }
 
 func (m *billingModel) retry(ctx context.Context, a entity.Admin, r *rand.Rand) error {
-	id, inv, err := m.pickMessage(ctx, a, r)
+	id, _, err := m.pickMessage(ctx, a, r)
 	if err != nil {
 		return err
 	}
-	defer m.s.runs.noteRepair(entityName{customerKind, inv.Key}, time.Now())
 	_, err = a.Retry(ctx, customerKind, id)
 	return err
 }

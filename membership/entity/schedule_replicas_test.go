@@ -24,13 +24,19 @@ const (
 	replicaChanges = 3 // random changes per schedule, before its rollout
 	maxReplicas    = 4 // except during a rollout
 	quietKeys      = 6 // keys that get only messages and alarms
-	busyKeys       = 4 // keys that also get calls; those of the first are slow
+	busyKeys       = 4 // keys that also get calls; those of the first are slow, and so are some of the second
 
 	longestChore = 3 * time.Second
 	choreBacklog = 12 * time.Second // the work that waits for a key at the beginning
 
 	// slowCall is longer than a key rests between the jobs of separated replicas.
 	slowCall = 600 * time.Millisecond
+
+	// maxSlowRuns bounds the runs of a slow call that keeps losing to other calls, and so must back off.
+	maxSlowRuns = 8
+
+	// maxStop is the time in which a replica finishes its handlers, hands over its keys and leaves.
+	maxStop = longestChore + 12*time.Second
 
 	// A call waits for its key's running handler and for one more, and among separated replicas also for its turn.
 	replicaCallTimeout = 10 * time.Second
@@ -51,12 +57,14 @@ var replicaShapes = [...]replicaShape{
 	{"declared", 1}, {"undialable", 3}, {"declared", 3}, {"undialable", 1},
 }
 
-// The replicas of a service join, drain and are replaced, while their keys have backlogs, alarms and a stream
-// of new messages. Half of the services run on a platform whose replicas cannot reach each other. Nothing fails,
-// so each message and alarm must run once, and no call may fail or starve behind them.
+// The replicas of a service join, drain, are replaced and all stop, while their keys have backlogs, alarms and a
+// stream of new messages. Their handlers read entities of two kinds. Half of the services run on a platform whose
+// replicas cannot reach each other. Nothing fails, so each call, message and alarm must run once, and no call may
+// fail or starve.
 //
-// The manual states two limits, which [runLedger] recognizes: an update of a key that has just moved, and the
-// time in which a lone replica notices a separated one.
+// The manual states three limits, which [runLedger] recognizes: an update of a key that has just moved, the
+// time in which a lone replica notices a separated one, and calls that overlap with a write of a separated
+// replica. A slow call can keep losing those, and then fails, as may the key's other calls.
 func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](uint64(len(replicaShapes)), 200, 1000))
 	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 {
@@ -68,11 +76,12 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 		t.Run(fmt.Sprintf("%s,replicas=%d,seed=%d", shape.network, shape.replicas, seed), func(t *testing.T) {
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("replay: go test ./membership/entity -run SchedulesWithoutFaults -schedule %d -count 20", seed)
+					t.Logf("replay: go test ./membership/entity -run SchedulesWithoutFaults -schedule %d -queue %s -count 20", seed, pathOf(t, seed))
 				}
 			})
 			synctest.Test(t, func(t *testing.T) {
 				s := newReplicaSchedule(t, seed, shape.network)
+				s.path = pathOf(t, seed)
 				s.run(shape.replicas)
 				s.runs.check(t, totals)
 			})
@@ -103,6 +112,9 @@ var (
 	forwardChore = entity.Method[chore, struct{}]{Kind: "chore", Name: "forward"}       // sends doChore
 	planChores   = entity.Method[[]chore, struct{}]{Kind: "chore", Name: "plan"}        // sets an alarm for each
 	touchChores  = entity.Method[time.Duration, struct{}]{Kind: "chore", Name: "touch"} // takes the given time
+
+	readChores = entity.View[struct{}, int]{Kind: "chore", Name: "read"}
+	readTariff = entity.View[struct{}, int]{Kind: "tariff", Name: "read"}
 )
 
 // A chore is the work of a message or an alarm.
@@ -128,6 +140,8 @@ type replicaSchedule struct {
 	network *transporttest.Network
 	shape   string // see replicaShape.network
 	store   *faultyStore
+	path    queuePath
+	reads   bool // the replicas also host tariffs, and their handlers read other entities
 	runs    *runLedger
 	started int            // replicas
 	load    sync.WaitGroup // the callers
@@ -153,7 +167,7 @@ type scheduledReplica struct {
 func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSchedule {
 	s := &replicaSchedule{
 		t: t, rand: rand.New(rand.NewPCG(seed, 4)), network: transporttest.New(seed), shape: network,
-		store: newFaultyStore(), runs: newRunLedger(),
+		store: newFaultyStore(), path: nativePath, runs: newRunLedger(),
 		work:     make(map[string]time.Duration),
 		provider: provider{invoices: make(map[string]int), charges: make(map[int]int)},
 	}
@@ -175,6 +189,7 @@ func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSched
 }
 
 func (s *replicaSchedule) run(replicas int) {
+	s.reads = true
 	for range replicas {
 		s.join()
 	}
@@ -186,25 +201,25 @@ func (s *replicaSchedule) run(replicas int) {
 	ctx, stopLoad := context.WithCancel(s.t.Context())
 	defer stopLoad()
 	s.keepCalling(ctx, 400*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
-		_, err := touchChores.Call(ctx, node, keys[1+r.IntN(busyKeys-1)], 0)
-		return err
+		return s.callBusyKey(ctx, node, keys[1+r.IntN(busyKeys-1)], 0)
 	})
-	var slowCaller sync.Mutex // among separated replicas, a slow call can keep losing to other calls
-	s.keepCalling(ctx, 4*time.Second, func(ctx context.Context, node *membership.Cluster, _ *rand.Rand) error {
-		if !slowCaller.TryLock() {
-			return nil
-		}
-		defer slowCaller.Unlock()
-		_, err := touchChores.Call(ctx, node, keys[0], slowCall)
-		return err
-	})
+	for _, key := range keys[:2] {
+		s.keepCalling(ctx, 4*time.Second, func(ctx context.Context, node *membership.Cluster, _ *rand.Rand) error {
+			return s.callBusyKey(ctx, node, key, slowCall)
+		})
+	}
 	s.keepCalling(ctx, 600*time.Millisecond, func(ctx context.Context, node *membership.Cluster, r *rand.Rand) error {
 		c := s.newChore(keys[r.IntN(len(keys))], time.Duration(r.IntN(500))*time.Millisecond)
 		_, err := forwardChore.Call(ctx, node, fmt.Sprint("sender", c.Number), c)
 		return err
 	})
-	for range replicaChanges {
+
+	stopAt := s.rand.IntN(replicaChanges)
+	for i := range replicaChanges {
 		s.pause()
+		if i == stopAt {
+			s.restartAll()
+		}
 		s.change()
 	}
 	s.rollOut()
@@ -213,6 +228,50 @@ func (s *replicaSchedule) run(replicas int) {
 	s.drains.Wait()
 	s.awaitEmptyQueue()
 	s.checkCommits()
+}
+
+// callBusyKey updates a key that has other callers. Among separated replicas a slow call may keep losing to
+// them, but must then back off, and name that cause. Its runs can use up the key's rests between jobs, so the
+// other calls of that key may time out meanwhile.
+func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Cluster, key string, work time.Duration) error {
+	_, err := touchChores.Call(ctx, node, key, work)
+
+	name := entityName{touchChores.Kind, key}
+	runs := s.runs.runsOfCall(ctx, name)
+	switch {
+	case work == slowCall && runs > maxSlowRuns:
+		return fmt.Errorf("a slow call ran %d times, want at most %d", runs, maxSlowRuns)
+	case err == nil || s.shape == "connected":
+		return err
+	case runs > 2 && !strings.Contains(err.Error(), "another process keeps writing the key"):
+		return fmt.Errorf("the error does not name the conflicts of %d runs: %w", runs, err)
+	}
+
+	if lost, events := s.runs.slowCallLost(name, callTime(ctx)); !lost {
+		return fmt.Errorf("%w, after %d runs of %v:\n%s", err, runs, work, events)
+	}
+	s.logf("a call of %v has failed after %d runs: %v", work, runs, err)
+	return nil
+}
+
+// restartAll stops all replicas, at once or in quick succession, and then starts as many.
+func (s *replicaSchedule) restartAll() {
+	old := s.replicas()
+	gap := []time.Duration{0, 0, 5 * time.Millisecond, time.Second}[s.rand.IntN(4)]
+	s.update(func() { s.serving = nil })
+	for _, r := range old {
+		r.calls.Wait()
+	}
+	for _, r := range old {
+		s.drain(r)
+		elapse(gap)
+	}
+	s.drains.Wait()
+
+	for range old {
+		s.join()
+	}
+	s.pause()
 }
 
 // pause waits for a random time, during which the backlogs keep running.
@@ -257,13 +316,18 @@ func (s *replicaSchedule) join() {
 	if s.runs.separated && len(s.replicas()) == 1 || !canJoin && len(s.replicas()) > 0 {
 		defer s.runs.excuse(causeNewcomer)(noticeTime)
 	}
-	link := nativePath.link(s.t, s.store, s.started)
+	link := s.path.link(s.t, s.store, s.started)
 	link.latency.Store(int64(time.Duration(1+s.rand.IntN(5)) * time.Millisecond))
 	var id atomic.Value
 	id.Store(r.host)
 	s.runs.watch(link, func() string { return id.Load().(string) })
+	kinds := []service.Kind{service.Host(s.kind(link))}
+	if s.reads {
+		read := entity.HandleView(readTariff, func(_ context.Context, n *int, _ struct{}) (int, error) { return *n, nil })
+		kinds = append(kinds, service.Host(entity.Kind[int]{Name: readTariff.Kind, Store: link, Handlers: []entity.Handler[int]{read}}))
+	}
 	app, err := service.Start(s.t.Context(), service.NewStore(func(context.Context) (entity.Store, error) { return link, nil }), service.Config{
-		Kinds:     []service.Kind{service.Host(s.kind(link))},
+		Kinds:     kinds,
 		NoNetwork: s.shape == "declared",
 		Node:      membership.Config{Addr: r.host + ":7022", Network: s.network.Host(r.host), Logger: slog.New(slog.DiscardHandler)},
 		OnListen:  func(node *membership.Cluster, _ string) { id.Store(node.ID()) },
@@ -284,8 +348,9 @@ func (s *replicaSchedule) drain(r *scheduledReplica) {
 	s.drains.Go(func() {
 		r.calls.Wait()
 		s.logf("%s drains", r.host)
-		if err := r.Close(); err != nil {
-			s.t.Errorf("%s: drain: %v", r.host, err)
+		began := time.Now()
+		if err := r.Close(); err != nil || time.Since(began) > maxStop {
+			s.t.Errorf("%s: Close = %v after %v, want nil within %v", r.host, err, time.Since(began), maxStop)
 		}
 		s.logf("%s has stopped", r.host)
 	})
@@ -313,8 +378,9 @@ func (s *replicaSchedule) kind(store entity.Store) entity.Kind[choreList] {
 		}),
 		counted(s.runs, touchChores, func(ctx context.Context, tx *choreTx, work time.Duration) (struct{}, error) {
 			tx.State.Touches++
-			return struct{}{}, spend(ctx, work)
+			return struct{}{}, s.spendAndRead(ctx, work)
 		}),
+		entity.HandleView(readChores, func(_ context.Context, list *choreList, _ struct{}) (int, error) { return list.Touches, nil }),
 		countedAlarm(s.runs, doChore.Kind, nextDue, func(ctx context.Context, tx *choreTx) error {
 			c := tx.State.Planned[0]
 			if c.Endless {
@@ -337,7 +403,23 @@ func (s *replicaSchedule) do(ctx context.Context, tx *entity.Tx[choreList], c ch
 		}
 	})
 	tx.State.Done = append(tx.State.Done, c.Number)
-	return spend(ctx, c.Work)
+	return s.spendAndRead(ctx, c.Work)
+}
+
+// spendAndRead does the work of a handler. If that takes any time, the handler then reads an idle key of each kind.
+func (s *replicaSchedule) spendAndRead(ctx context.Context, work time.Duration) error {
+	if err := spend(ctx, work); err != nil || work == 0 || !s.reads {
+		return err
+	}
+	for _, view := range []entity.View[struct{}, int]{readChores, readTariff} {
+		if _, err := view.Call(ctx, entity.NodeOf(ctx), "beside "+entity.KeyOf(ctx), struct{}{}); err != nil {
+			if ctx.Err() == nil { // otherwise the ledger or the caller reports it
+				s.t.Errorf("%v: a handler's read: %v", time.Since(s.runs.began), err)
+			}
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *replicaSchedule) newChore(key string, work time.Duration) (c chore) {
@@ -391,15 +473,20 @@ func (s *replicaSchedule) keepCalling(running context.Context, gap time.Duration
 		for spend(running, time.Duration(1+r.Int64N(int64(gap)))) == nil {
 			var via *scheduledReplica
 			s.update(func() {
-				via = s.serving[r.IntN(len(s.serving))]
-				via.calls.Add(1)
+				if len(s.serving) > 0 {
+					via = s.serving[r.IntN(len(s.serving))]
+					via.calls.Add(1)
+				}
 			})
+			if via == nil { // all replicas have stopped
+				continue
+			}
 			choices := rand.New(rand.NewPCG(r.Uint64(), 0))
 			s.load.Go(func() {
 				defer via.calls.Done()
 				ctx, cancel := context.WithTimeout(s.t.Context(), replicaCallTimeout)
 				defer cancel()
-				if err := call(ctx, via.Node(), choices); err != nil {
+				if err := call(timeCall(ctx), via.Node(), choices); err != nil {
 					s.t.Errorf("%v: a call through %s: %v", time.Since(s.runs.began), via.host, err)
 				}
 			})

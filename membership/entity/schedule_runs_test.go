@@ -11,12 +11,16 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // This file counts the runs of handlers. A commit is exact, but a user sees every run, because that sends
 // the mail or calls the provider.
 
-// A rerunCause is a reason that the manual gives for a second run of a message or an alarm.
+// A rerunCause is a reason that the manual gives for a second run of a call or a job. A job is a message
+// or an alarm.
 type rerunCause string
 
 const (
@@ -24,20 +28,17 @@ const (
 	causeFault    rerunCause = "fault"    // a crash, an outage, a hung handler or a failed commit
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
 	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
-	causeRepair   rerunCause = "repair"   // a retry or a drop of a running message
+	causeOverlap  rerunCause = "overlap"  // a separated replica has written the key during a call
 	causeRestore  rerunCause = "restore"  // of a backup
-	causeDrop     rerunCause = "drop"     // of a running message, whose request ID another message then uses
+	causeDrop     rerunCause = "drop"     // of a running message, which fails its commit
 )
-
-// loadTime bounds the time from the load of a state until its handler starts.
-const loadTime = 100 * time.Millisecond
 
 // A runLedger records the runs and the writes of each entity, and finds the cause of every repeated run.
 // It is safe for concurrent use.
 type runLedger struct {
 	began time.Time
 
-	// separated reports that the hosts cannot reach each other. No key moves then, so no update is a cause.
+	// separated reports that the hosts cannot reach each other. No key moves then, so no write may cost a job its run.
 	separated bool
 
 	// noOperator reports that a write without a run is no update, but the one that precedes a separated job.
@@ -46,51 +47,73 @@ type runLedger struct {
 	mu      sync.Mutex
 	keys    map[entityName]*keyHistory
 	periods []*excusedPeriod
+	dropped []string // the IDs of the rows that an operator has tried to drop
 }
 
 type entityName struct{ kind, key string }
 
 // A keyHistory holds the runs and the writes of one entity, in the order of their beginnings.
 type keyHistory struct {
-	runs    []*handlerRun
-	writes  []keyWrite
-	repairs []keyRepair
+	runs   []*handlerRun
+	writes []*keyWrite
+	seen   map[string]sighting // the latest of each host
 }
 
-// A keyRepair is an operator's retry or drop of one of the entity's messages.
-type keyRepair struct{ began, ended time.Time }
+// A sighting is a version of a key that a host has read or written, in a statement that began at the given time.
+type sighting struct {
+	version uint64
+	at      time.Time
+}
 
 type handlerRun struct {
-	host         string
-	id           string // Tx.ID of a message or an alarm, and empty for a call
+	host        string
+	id          string // Tx.ID, and empty for a handler of Init, which never runs twice
+	job, alarm  bool
+	client, seq uint64    // of its receipt, if it gets one
+	called      time.Time // when its caller began, if that has used timeCall
+
+	base         sighting // its host's latest when it began
 	began, ended time.Time
 	failed       bool // by itself, and not because the host has ended its context
+	written      bool // a write has carried its receipt or its alarm
 }
 
 type keyWrite struct {
-	host string
-	at   time.Time
-	err  error
+	host            string
+	old, version    uint64
+	consumes        []string
+	hasJob, hasCall bool // the runs that it commits
+	began, ended    time.Time
+	err             error
 }
 
 // An excusedPeriod is a time in which runs may be lost.
 type excusedPeriod struct {
 	cause        rerunCause
-	only         *keyHistory // nil for all entities
-	began, ended time.Time   // ended is zero while the period lasts
+	began, ended time.Time // ended is zero while the period lasts
 }
 
 func newRunLedger() *runLedger {
 	return &runLedger{began: time.Now(), keys: make(map[entityName]*keyHistory)}
 }
 
+// timeCall returns the context for a call that begins now. Its trace carries that time to the handler.
+func timeCall(ctx context.Context) context.Context {
+	return genserver.WithTrace(ctx, map[string]string{"called": time.Now().Format(time.RFC3339Nano)})
+}
+
+// callTime returns the time that timeCall has recorded, or the zero time.
+func callTime(ctx context.Context) time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, genserver.Trace(ctx)["called"])
+	return at
+}
+
 // counted is like [entity.Handle], and records the runs of fn in l.
 func counted[S, Req, Rep any](l *runLedger, m entity.Method[Req, Rep], fn func(context.Context, *entity.Tx[S], Req) (Rep, error)) entity.Handler[S] {
 	return entity.Handle(m, func(ctx context.Context, tx *entity.Tx[S], req Req) (Rep, error) {
-		run := &handlerRun{host: tx.Node().ID()}
-		if tx.Queued() {
-			run.id = tx.ID()
-		}
+		run := &handlerRun{host: tx.Node().ID(), id: tx.ID(), job: tx.Queued()}
+		run.client, run.seq = tx.Receipt()
+		run.called = callTime(ctx)
 		l.begin(entityName{m.Kind, tx.Key()}, run)
 		reply, err := fn(ctx, tx, req)
 		l.end(ctx, run, err)
@@ -101,7 +124,7 @@ func counted[S, Req, Rep any](l *runLedger, m entity.Method[Req, Rep], fn func(c
 // countedAlarm is like [entity.Alarm], and records the runs of fn in l.
 func countedAlarm[S any](l *runLedger, kind string, when func(*S) time.Time, fn func(context.Context, *entity.Tx[S]) error) entity.Handler[S] {
 	return entity.Alarm(when, func(ctx context.Context, tx *entity.Tx[S]) error {
-		run := &handlerRun{host: tx.Node().ID(), id: tx.ID()}
+		run := &handlerRun{host: tx.Node().ID(), id: tx.ID(), job: true, alarm: true}
 		l.begin(entityName{kind, tx.Key()}, run)
 		err := fn(ctx, tx)
 		l.end(ctx, run, err)
@@ -114,6 +137,7 @@ func (l *runLedger) begin(name entityName, run *handlerRun) {
 	defer l.mu.Unlock()
 	run.began = time.Now()
 	h := l.historyLocked(name)
+	run.base = h.seen[run.host]
 	h.runs = append(h.runs, run)
 }
 
@@ -126,39 +150,71 @@ func (l *runLedger) end(ctx context.Context, run *handlerRun, err error) {
 
 func (l *runLedger) historyLocked(name entityName) *keyHistory {
 	if l.keys[name] == nil {
-		l.keys[name] = new(keyHistory)
+		l.keys[name] = &keyHistory{seen: make(map[string]sighting)}
 	}
 	return l.keys[name]
 }
 
-// watch records the writes through the link of a host. The host's ID need not be known before its first write.
+// watch records the reads and writes through the link of a host. The host's ID need not be known before the first.
 func (l *runLedger) watch(link *faultyStore, host func() string) {
 	link.around(func(_ context.Context, op storeOp, run func() error) error {
-		err := run()
 		isWrite := op.name == opCommit || op.name == opSwap
-		if isWrite && op.kinds[0] != ownKind {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			h := l.historyLocked(entityName{op.kinds[0], op.key})
-			h.writes = append(h.writes, keyWrite{host(), time.Now(), err})
+		if !isWrite && op.name != opFetch || op.kinds[0] == ownKind {
+			return run()
+		}
+		name, began := entityName{op.kinds[0], op.key}, time.Now()
+		var w *keyWrite
+		if isWrite {
+			w = l.beginWrite(name, host(), op)
+		}
+
+		err := run()
+
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if isWrite {
+			w.ended, w.version, w.err = time.Now(), *op.version, err
+		}
+		if err == nil {
+			l.historyLocked(name).seen[host()] = sighting{*op.version, began}
 		}
 		return err
 	})
 }
 
-// excuse begins a period in which any run may be lost. It returns a function that ends the period after a delay.
-func (l *runLedger) excuse(cause rerunCause) (endAfter func(time.Duration)) {
-	return l.excuseOnly(cause, entityName{})
+// beginWrite records a write with its contents. The commit names its stored messages, and its metadata has the
+// receipts of the other runs. An alarm starts only after its key's writes, so it belongs to the next one.
+func (l *runLedger) beginWrite(name entityName, host string, op storeOp) *keyWrite {
+	c := op.commit
+	w := &keyWrite{host: host, old: op.old, consumes: slices.Clone(c.Consume), hasJob: len(c.Consume) > 0, began: time.Now()}
+	meta, _ := dedup.ParseMeta(c.Meta) // a host that cannot read it fails the schedule
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.historyLocked(name)
+	h.writes = append(h.writes, w)
+	for _, run := range h.runs {
+		if run.written || run.failed || run.ended.IsZero() || run.host != host {
+			continue
+		}
+		switch {
+		case run.alarm:
+			run.written = true
+			w.hasJob = w.hasJob || c.SetAlarm
+		case run.client != 0:
+			_, run.written, _ = meta.Lookup(&protocol.Invocation{Client: run.client, Seq: run.seq})
+			w.hasJob = w.hasJob || run.written && run.job
+			w.hasCall = w.hasCall || run.written && !run.job
+		}
+	}
+	return w
 }
 
-// excuseOnly is like excuse for the runs of one entity.
-func (l *runLedger) excuseOnly(cause rerunCause, name entityName) (endAfter func(time.Duration)) {
+// excuse begins a period in which any run may be lost. It returns a function that ends the period after a delay.
+func (l *runLedger) excuse(cause rerunCause) (endAfter func(time.Duration)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := &excusedPeriod{cause: cause, began: time.Now()}
-	if name != (entityName{}) {
-		p.only = l.historyLocked(name)
-	}
 	l.periods = append(l.periods, p)
 	return func(d time.Duration) {
 		l.mu.Lock()
@@ -167,16 +223,45 @@ func (l *runLedger) excuseOnly(cause rerunCause, name entityName) (endAfter func
 	}
 }
 
-// noteRepair records a retry or a drop that began at the given time, and has just returned.
-func (l *runLedger) noteRepair(name entityName, began time.Time) {
+// noteDrop records that an operator is about to drop a row. Even a drop that fails can take effect.
+func (l *runLedger) noteDrop(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dropped = append(l.dropped, id)
+}
+
+// runsOfCall counts the runs of the call with the given context from timeCall.
+func (l *runLedger) runsOfCall(ctx context.Context, name entityName) (runs int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	called := callTime(ctx)
+	for _, run := range l.historyLocked(name).runs {
+		if run.called.Equal(called) {
+			runs++
+		}
+	}
+	return runs
+}
+
+// slowCallLost reports whether a slow call has lost a run to another call since the given time. If not,
+// it returns the key's events since then.
+func (l *runLedger) slowCallLost(name entityName, since time.Time) (lost bool, events string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.historyLocked(name)
-	h.repairs = append(h.repairs, keyRepair{began, time.Now()})
+	for _, run := range h.runs {
+		if run.job || run.ended.Before(since) || run.ended.Sub(run.began) < slowCall {
+			continue
+		}
+		if winner := h.winnerOver(run, h.conflictOf(run)); winner != nil && winner.hasCall {
+			return true, ""
+		}
+	}
+	return false, l.timeline(h, &handlerRun{began: since}, &handlerRun{began: time.Now()})
 }
 
-// check fails the test for each repeated run without a cause. It adds the number of messages and alarms to
-// counts, and the number of repeated runs for each cause.
+// check fails the test for each repeated run without a cause. It adds the numbers of jobs and of calls to
+// counts, and the numbers of their repeated runs for each cause.
 func (l *runLedger) check(t *testing.T, counts map[string]int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -188,14 +273,18 @@ func (l *runLedger) check(t *testing.T, counts map[string]int) {
 			if run.id == "" {
 				continue
 			}
+			prefix := "call-"
+			if run.job {
+				prefix = ""
+			}
 			lost := latest[run.id]
 			latest[run.id] = run
 			if lost == nil {
-				counts["first-runs"]++
+				counts[prefix+"first-runs"]++
 				continue
 			}
 			if cause := l.causeLocked(h, lost, run); cause != "" {
-				counts["reruns-by-"+string(cause)]++
+				counts[prefix+"reruns-by-"+string(cause)]++
 				continue
 			}
 			unexplained++
@@ -216,92 +305,101 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 	}
 	for _, p := range slices.Backward(l.periods) {
 		overlaps := !p.began.After(again.began) && (p.ended.IsZero() || !p.ended.Before(lost.began))
-		if overlaps && (p.only == nil || p.only == h) {
+		if overlaps {
 			return p.cause
 		}
 	}
-	for i, w := range h.writes {
-		overtakes := w.err == nil && w.host != lost.host && w.at.After(lost.began.Add(-loadTime)) && !w.at.After(again.began)
-		if overtakes && !l.separated && l.isUpdate(h, i) {
-			return causeMove
-		}
+
+	conflict := h.conflictOf(lost)
+	wasDropped := func(id string) bool { return slices.Contains(l.dropped, id) }
+	if conflict != nil && slices.ContainsFunc(conflict.consumes, wasDropped) {
+		return causeDrop
 	}
-	if h.lostToRepair(lost) {
-		return causeRepair
+
+	winner := h.winnerOver(lost, conflict)
+	switch {
+	case winner == nil:
+		return ""
+	case l.separated:
+		if !lost.job && h.overlapped(lost, winner) {
+			return causeOverlap
+		}
+	case !lost.job:
+		return causeMove
+	case !winner.hasJob && (winner.hasCall || !l.noOperator): // holds must keep two jobs apart
+		return causeMove
 	}
 	return ""
 }
 
-// lostToRepair reports whether a repair has met an uncommitted job, which is lost itself or overlaps it. A retry
-// ends that job's hold. A drop fails its commit, and with it the runs that build on its state.
-func (h *keyHistory) lostToRepair(lost *handlerRun) bool {
-	for _, r := range h.runs {
-		met := func(repair keyRepair) bool { return r.uncommittedDuring(repair.began, repair.ended) }
-		if r.id != "" && r.uncommittedDuring(lost.began, lost.ended.Add(loadTime)) && slices.ContainsFunc(h.repairs, met) {
-			return true
-		}
-	}
-	return false
-}
-
-// uncommittedDuring reports whether r was running, or may have awaited its commit, at any time in a period.
-func (r *handlerRun) uncommittedDuring(from, to time.Time) bool {
-	return !r.began.After(to) && r.ended.Add(loadTime).After(from)
-}
-
-// isUpdate reports whether the ith write commits anything but messages and alarms. A write without any run
-// is that of an operator, or of a repeated call.
-func (l *runLedger) isUpdate(h *keyHistory, i int) bool {
-	w := h.writes[i]
-	var since time.Time // a run that ends during the host's previous write is committed by this one
-	for _, earlier := range h.writes[:i] {
+// conflictOf returns the write whose conflict has discarded a run, or nil. That is either the run's own commit,
+// or one on whose state it has built.
+func (h *keyHistory) conflictOf(run *handlerRun) *keyWrite {
+	for _, w := range h.writes {
 		switch {
-		case earlier.host != w.host:
-		case errors.Is(earlier.err, entity.ErrConflict): // that has discarded all uncommitted runs
-			since = earlier.at.Add(time.Nanosecond)
-		case w.at.Sub(earlier.at) > loadTime: // a run that was waiting would have been committed sooner
-			since = earlier.at.Add(time.Nanosecond)
-		default:
-			since = earlier.at.Add(-loadTime)
+		case w.host != run.host || w.ended.Before(run.began):
+		case errors.Is(w.err, entity.ErrConflict) && w.old >= run.base.version:
+			return w
+		case w.began.After(run.ended):
+			return nil
 		}
 	}
-	deliveries := 0
-	for _, run := range h.runs {
-		if run.host != w.host || run.ended.Before(since) || run.ended.IsZero() || run.ended.After(w.at) {
-			continue
+	return nil
+}
+
+// winnerOver returns the write of another host that has replaced the version on which a lost run was based, or
+// nil. The conflict is nil if the run was discarded without a write, as when a view has found its state stale.
+func (h *keyHistory) winnerOver(lost *handlerRun, conflict *keyWrite) *keyWrite {
+	for _, w := range h.writes {
+		switch {
+		case w.host == lost.host || w.version <= w.old || w.ended.Before(lost.base.at):
+		case conflict != nil && w.old == conflict.old && !w.began.After(conflict.ended):
+			return w
+		case conflict == nil && w.old >= lost.base.version && !w.began.After(lost.ended):
+			return w
 		}
-		if run.id == "" {
-			return true
-		}
-		deliveries++
 	}
-	return deliveries == 0 && !l.noOperator
+	return nil
+}
+
+// overlapped reports whether a lost call was concurrent with the winner, or with a run or a write on which it
+// has built.
+func (h *keyHistory) overlapped(lost *handlerRun, winner *keyWrite) bool {
+	earlier := h.runs[:slices.Index(h.runs, lost)]
+	behindRun := slices.ContainsFunc(earlier, func(r *handlerRun) bool {
+		return r.host == lost.host && !r.ended.Before(lost.called)
+	})
+	behindWrite := slices.ContainsFunc(h.writes, func(w *keyWrite) bool {
+		return w.host == lost.host && w.began.Before(lost.ended) && !w.ended.Before(lost.called)
+	})
+	return behindRun || behindWrite || !winner.ended.Before(lost.called)
 }
 
 // timeline describes the events of an entity around two runs.
 func (l *runLedger) timeline(h *keyHistory, lost, again *handlerRun) string {
-	const maxEvents = 40
+	const maxEvents = 80
 	type event struct {
 		at   time.Time
 		text string
 	}
 	var events []event
 	for _, run := range h.runs {
-		what := run.id
-		if what == "" {
-			what = "a call"
+		what := "the call " + run.id
+		if run.job {
+			what = "the job " + run.id
 		}
 		if run == lost || run == again {
 			what += " (*)"
 		}
-		events = append(events, event{run.began, fmt.Sprintf("%s runs %s until %v", run.host, what, run.ended.Sub(l.began))})
+		events = append(events, event{run.began, fmt.Sprintf("%s runs %s on version %d until %v", run.host, what, run.base.version, run.ended.Sub(l.began))})
 	}
 	for _, w := range h.writes {
-		events = append(events, event{w.at, fmt.Sprintf("%s has written, with error %v", w.host, w.err)})
+		text := fmt.Sprintf("%s writes over version %d until %v (job %t, call %t), with error %v", w.host, w.old, w.ended.Sub(l.began), w.hasJob, w.hasCall, w.err)
+		events = append(events, event{w.began, text})
 	}
 	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
 	first := slices.IndexFunc(events, func(e event) bool { return !e.at.Before(lost.began) })
-	events = events[max(first-maxEvents/4, 0):]
+	events = events[max(first-maxEvents/8, 0):]
 	var text strings.Builder
 	for _, e := range events[:min(len(events), maxEvents)] {
 		if e.at.After(again.began) {

@@ -105,7 +105,7 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // two releases, while an operator pauses, drops, retries, rewrites and erases. Such a schedule ends with a
 // rollback of all hosts and a restore. No invoice may be lost, or charged twice.
 //
-// Each message and alarm must run once, unless [runLedger] finds a cause for another run.
+// Each call, message and alarm must run once, unless [runLedger] finds a cause for another run.
 //
 // Every third schedule also has pauses, partitions and hung handlers, and with a store, crashes
 // and failed commits. [schedule.guarantees] lists the failures that each variant may show.
