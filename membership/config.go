@@ -342,10 +342,11 @@ type Config struct {
 	// must have the same list. By default it is empty, and any node may make any
 	// change.
 	//
-	// If it is not empty, a change to another node, to the settings or to the cookie
-	// rotation is accepted only if one of these keys signed it. A node's changes to its
-	// own membership, such as joining and leaving, need no signature. Unsigned changes
-	// made before the ring had operators are discarded. See docs/concepts/security.md for the
+	// If it is not empty, a change to another node, to the settings or to the cookie rotation
+	// is accepted only if one of these keys signed it. A node's changes to its own
+	// membership, such as joining and leaving, need no signature. Unsigned changes made
+	// before the ring had operators are discarded. See
+	// https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/security.md for the
 	// threat model.
 	Operators []ed25519.PublicKey
 

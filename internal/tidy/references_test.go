@@ -2,6 +2,7 @@ package tidy_test
 
 import (
 	"fmt"
+	"go/ast"
 	"path"
 	"regexp"
 	"slices"
@@ -125,16 +126,45 @@ func TestCheckReleasedReferences(t *testing.T) {
 func checkPackageLinks(repo *tree) (findings []string) {
 	for _, s := range repo.sources {
 		public := moduleOf(s.name).released && !strings.Contains("/"+s.name, "/internal/")
-		if !public || s.test || s.file.Doc == nil {
+		if !public || s.test {
 			continue
 		}
-		for word := range strings.FieldsSeq(s.file.Doc.Text()) {
-			if pageReference.MatchString(word) && !strings.HasPrefix(word, "https://") {
-				findings = append(findings, s.at(s.file.Doc.Pos(), "the package comment cites %s without a link", word))
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			doc := publishedDoc(n)
+			for word := range strings.FieldsSeq(doc.Text()) {
+				if pageReference.MatchString(word) && !strings.HasPrefix(word, "https://") {
+					findings = append(findings, s.at(doc.Pos(), "the comment cites %s without a link", word))
+				}
+			}
+			// The page of a command shows only its package comment.
+			return s.file.Name.Name != "main"
+		})
+	}
+	return findings
+}
+
+// publishedDoc returns the comment of a package, or of an exported function, type or field.
+// For any other node it returns nil.
+func publishedDoc(n ast.Node) *ast.CommentGroup {
+	switch n := n.(type) {
+	case *ast.File:
+		return n.Doc
+	case *ast.FuncDecl:
+		if n.Name.IsExported() {
+			return n.Doc
+		}
+	case *ast.Field:
+		if slices.ContainsFunc(n.Names, (*ast.Ident).IsExported) {
+			return n.Doc
+		}
+	case *ast.GenDecl:
+		for _, spec := range n.Specs {
+			if t, ok := spec.(*ast.TypeSpec); ok && t.Name.IsExported() {
+				return n.Doc
 			}
 		}
 	}
-	return findings
+	return nil
 }
 
 func TestCheckPackageLinks(t *testing.T) {
@@ -146,7 +176,14 @@ func TestCheckPackageLinks(t *testing.T) {
 				"b/doc.go":          "// See docs/a.md for more.\npackage b\n",
 				"internal/c/doc.go": "// See docs/a.md for more.\npackage c\n",
 			},
-			wants: []string{"b/doc.go:1: the package comment cites docs/a.md without a link"},
+			wants: []string{"b/doc.go:1: the comment cites docs/a.md without a link"},
+		},
+		{
+			name: "an exported function, type and field, and an unexported field",
+			tree: map[string]string{
+				"a/a.go": "package a\n// docs/f.md\nfunc F() {}\n// docs/t.md\ntype T struct {\n// docs/x.md\nX int\n// docs/y.md\ny int\n}\n",
+			},
+			wants: []string{"a/a.go:2: the comment cites docs/f.md", "a/a.go:4: the comment cites docs/t.md", "a/a.go:6: the comment cites docs/x.md"},
 		},
 	})
 }

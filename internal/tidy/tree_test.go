@@ -54,7 +54,7 @@ var treeRules = []struct {
 	{"the index lists every page", checkIndex},
 	{"pages named in code and deployment files exist", checkReferences},
 	{"pages named by releases still exist", checkReleasedReferences},
-	{"package comments link to the pages that they cite", checkPackageLinks},
+	{"published comments link to the pages that they cite", checkPackageLinks},
 	{"every alert links to its instructions", checkRunbooks},
 	{"paths in documents exist", checkPaths},
 	{"commands in documents name what exists", checkCommands},

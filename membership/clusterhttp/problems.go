@@ -17,7 +17,8 @@ const (
 
 // A Problem is a condition of some members, or of their hosts of one kind of entity.
 type Problem struct {
-	// Type names the condition, such as "store-fault". docs/reference/http.md lists the types.
+	// Type names the condition, such as "store-fault". The types are listed at
+	// https://github.com/clusterluck/clusterluck/blob/main/docs/reference/http.md#the-live-page.
 	Type string `json:"type"`
 	// Severity is "critical", "warning" or "notice". A notice needs no attention now.
 	Severity string `json:"severity"`

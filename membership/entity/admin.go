@@ -17,9 +17,13 @@ import (
 // MaxAdminRows, 1,000, is the largest limit that [Admin.Top] and [Admin.Pending] accept.
 const MaxAdminRows = admin.MaxRows
 
-// An Admin inspects and repairs the entities of a whole cluster, without knowing their types. It
-// is safe for concurrent use. It returns states and replies as CBOR, which wire.Unmarshal decodes. It
+// An Admin inspects and repairs the entities of a whole cluster, without knowing their types. It is
+// safe for concurrent use. It returns states and replies as CBOR, which wire.Unmarshal decodes. It
 // takes states and requests as any value that encodes like the kind's type, or as [JSON] or [CBOR].
+//
+// A replica that hosts any kind builds one from the result of service.Start:
+//
+//	admin := entity.Admin{Kernel: app.Node().Kernel(), Node: app.Node().ID()}
 //
 // Keys and states are user data, so the requests of an observer fail with transport.ErrDenied.
 // The error wraps [ErrNoHost] if no member hosts the kind, and [ErrOldHost] if the request needs a

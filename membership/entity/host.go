@@ -63,11 +63,16 @@ type Host struct {
 	admin     *admin.Host
 }
 
-// Start makes the node a host of kind k. It waits for [membership.Cluster.WaitConverged]
-// and then announces the host in the node's metadata, which uses about 40 bytes plus the
-// kind's name. The other hosts then hand over the entities that this one owns. Once the metadata
-// is full, the node packs its announcements into 12 bytes each, for at least 64 kinds. Nodes of the
-// first release with entities cannot read that form.
+// Start makes the node a host of kind k. Most programs call
+// [github.com/clusterluck/clusterluck/membership/service.Start] instead, which also starts and
+// stops the node. A program that calls Start itself sets Kind.Store for a durable kind, and calls
+// [Host.Drain] before the node closes or leaves.
+//
+// Start waits for [membership.Cluster.WaitConverged] and then announces the host in the node's
+// metadata, which uses about 40 bytes plus the kind's name. The other hosts then hand over the
+// entities that this one owns. Once the metadata is full, the node packs its announcements into 12
+// bytes each, for at least 64 kinds. Nodes of the first release with entities cannot read that
+// form.
 //
 // The context limits only Start itself. The host runs until the node closes or
 // [Host.Close] is called. The error wraps [transport.ErrNameTaken] if the node already hosts
@@ -88,7 +93,8 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (h *Hos
 }
 
 // Start is the same as the function [Start]. As a method, it lets kinds with different state types
-// satisfy one interface.
+// satisfy one interface. Most programs call
+// [github.com/clusterluck/clusterluck/membership/service.Start] instead.
 func (k Kind[S]) Start(ctx context.Context, c *membership.Cluster) (*Host, error) {
 	return Start(ctx, c, k)
 }

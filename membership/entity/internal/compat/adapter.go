@@ -61,7 +61,7 @@ func (a leaseAdapter) Measure(ctx context.Context, kind string) (store.Backlog, 
 	return a.recount(ctx, kind, b)
 }
 
-// Change applies changes without the columns of schema 2. An exact Due, which is never in the future,
+// Change applies changes without the status columns. An exact Due, which is never in the future,
 // becomes the present.
 func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	plain := make([]store.QueueChange, len(changes))

@@ -10,8 +10,8 @@ import (
 // MaxArcs limits the arcs of one [ReadyQuery].
 const MaxArcs = 256
 
-// A QueueTable is the queue of one of this module's stores on schema 2. Together with [Leases], whose Upcoming
-// polls it, it is all that the scheduler needs. It is safe for concurrent use.
+// A QueueTable is the queue of one of this module's stores with the status columns. Together with [Leases],
+// whose Upcoming polls it, it is all that the scheduler needs. It is safe for concurrent use.
 //
 // A header is a [Row] without Body and Error. Times are those of the store, in whole microseconds.
 type QueueTable interface {

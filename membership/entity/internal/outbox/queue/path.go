@@ -51,7 +51,8 @@ type ErrorLog interface {
 	MarkUndeliverable(ctx context.Context, kind string, rows []store.Row) error
 }
 
-// nativePath is the [Path] to one of this module's stores on schema 2. A changed row needs no decoding.
+// nativePath is the [Path] to one of this module's stores with the status columns. A changed row needs
+// no decoding.
 type nativePath struct {
 	store.QueueTable
 	client *store.QueueClient
