@@ -14,7 +14,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -37,7 +36,6 @@ type observer struct {
 	number   int // in audience.runs
 	config   membership.Config
 	warnings lockedText
-	probes   *clusterhttp.Handler
 
 	peers      map[string]membership.Member // kept from Events
 	story      map[string][]membership.EventKind
@@ -85,10 +83,6 @@ func (a *audience) observe(c *membership.Cluster) *observer {
 		a.runs = append(a.runs, o)
 		a.latest[o.config.ID] = o
 	})
-	var err error
-	if o.probes, err = clusterhttp.New(c, clusterhttp.Config{LoopbackOnly: true}); err != nil {
-		a.t.Fatal(err)
-	}
 
 	synctest.Wait() // so that the ring does not change between the next two calls
 	o.ring = c.Ring()
@@ -116,7 +110,7 @@ func (a *audience) serve(c *membership.Cluster) (*genserver.Server, error) {
 				o.errorf("cast %+v arrived after number %d", m, last[m.Run])
 			}
 			last[m.Run] = m.Seq
-			time.Sleep(m.Takes)
+			pass(m.Takes)
 			a.locked(func() { a.runs[m.Run].handled++ })
 			return struct{}{}, nil
 		})

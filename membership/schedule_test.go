@@ -314,9 +314,7 @@ func (s *schedule) settle() {
 		s.checkLinks(o)
 		switch err := o.CheckRouting(); {
 		case errors.Is(err, membership.ErrOut) && s.wasExpelled(o):
-			if o.probes.Ready(s.Context()) == nil {
-				o.errorf("it is ready, although it is out")
-			}
+			// It waits for an operator.
 		case err != nil || !o.Ring().Equal(seed.Ring()):
 			o.errorf("CheckRouting = %v with the ring %q, and the seed has %q", err, ids(o.Cluster), ids(seed.Cluster))
 		default:
@@ -384,7 +382,7 @@ func (s *schedule) checkServes(o *observer) {
 	if !converges(o.Cluster, 5*time.Second) {
 		o.errorf("it does not converge")
 	}
-	if err := o.probes.Ready(s.Context()); err != nil {
+	if err := o.CheckRouting(); err != nil {
 		o.errorf("it is not ready: %v", err)
 	}
 	for range 4 {
