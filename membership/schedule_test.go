@@ -236,9 +236,13 @@ func (s *schedule) leaveAndClose(o *observer) {
 
 // close closes a node, and checks that it routes no key afterward, although its servers still run.
 func (s *schedule) close(o *observer) {
+	limit := 20 * time.Second
+	if o.Kernel().Stats().Relaying > 0 {
+		limit += time.Minute // see Cluster.Close
+	}
 	began := time.Now()
 	s.ok("close", o.Close())
-	if took := time.Since(began); took > 20*time.Second {
+	if took := time.Since(began); took > limit {
 		o.errorf("Close took %v", took)
 	}
 	if by, err := s.callKey(o, "key", len(s.ids)); !errors.Is(err, transport.ErrClosed) {
