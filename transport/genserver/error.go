@@ -86,8 +86,8 @@ var (
 	ErrNoCaller = NewError("no-caller", "caller is no longer waiting for a reply")
 
 	// ErrGaveUp reports that a supervisor terminated because its children exceeded the
-	// restart limit; see Intensity in [Group]. The error that wraps it names the child that
-	// failed last, and the cause.
+	// restart limit; see Intensity in [Group]. The log names the child that failed last, and
+	// the cause.
 	ErrGaveUp = NewError("gave-up", "supervisor exceeded its restart limit")
 )
 

@@ -175,9 +175,8 @@ func failRestarts(p *place) *genserver.Server {
 func TestSupervisorThatGivesUpNamesTheChildAndTheCause(t *testing.T) {
 	withJournal(t, func(p *place, j *journal) {
 		err := failRestarts(p).Err()
-		want(p.t, err, genserver.ErrGaveUp)
-		if !strings.HasSuffix(err.Error(), `child "worker": database is down`) {
-			p.t.Errorf("the supervisor ended with: %v", err)
+		if err != genserver.ErrGaveUp {
+			p.t.Errorf("the supervisor ended with %v, want ErrGaveUp itself", err)
 		}
 		j.want(p.t, 1, "failed to restart", "server=worker", "database is down")
 		j.want(p.t, 1, "gave up", "server=sup", "worker", "database is down")

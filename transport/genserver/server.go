@@ -251,8 +251,8 @@ func (s *Server) change(f func(ep *endpoint)) {
 func (s *Server) Done() <-chan struct{} { return s.ep.done }
 
 // Err returns nil until [Server.Done] is closed, and then the reason for termination:
-// [transport.ErrStopped], or an error that wraps [transport.ErrCrashed] or, for a
-// supervisor that exceeded its restart limit, [ErrGaveUp].
+// [transport.ErrStopped], [ErrGaveUp] for a supervisor that exceeded its restart limit,
+// or an error that wraps [transport.ErrCrashed].
 func (s *Server) Err() error {
 	s.ep.mu.Lock()
 	defer s.ep.mu.Unlock()

@@ -252,13 +252,13 @@ func (v *supervisor) restartLocked(failed *child, cause error) {
 	}
 }
 
-// giveUpLocked makes the supervisor terminate with reason.
+// giveUpLocked logs reason, and makes the supervisor terminate with [ErrGaveUp].
 func (v *supervisor) giveUpLocked(reason error) {
 	v.failLocked(reason)
 	if v.stage != booting { // otherwise boot returns the error
 		v.s.do(func() {
 			logFailure(v.s.ep.k, "supervisor gave up", v.s.ep.name, reason)
-			v.s.fail(reason)
+			v.s.fail(ErrGaveUp) // not wrapped: programs may compare Server.Err with ==
 		})
 	}
 }
