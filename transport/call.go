@@ -32,6 +32,7 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 	if err != nil {
 		return Answer{}, &RequestError{Node: node, Server: name, Err: err}
 	}
+	c := callCharge(name, &m)
 	for {
 		l := p.direct.Load()
 		if l == nil {
@@ -45,18 +46,20 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 		call, err := l.calls.add(name, deadline)
 		if err == nil {
 			if m.Stream == nil && len(m.Body) <= wire.BodyMax {
-				err = l.out.sendCall(ctx, name, &m, call, &limit)
+				err = l.out.sendCall(ctx, c, &m, call, &limit)
 			} else {
-				err = l.sendLongCall(ctx, name, &m, call.id(), deadline)
+				err = l.sendLongCall(ctx, c, &m, call.id(), deadline)
 			}
 			if err == nil {
 				o := l.calls.wait(ctx, call)
+				l.out.endCall(c)
 				if o.err != nil {
 					return Answer{}, &RequestError{Node: node, Server: name, Err: o.err, Sent: true}
 				}
 				return Answer{Body: o.body, Stream: o.stream}, nil
 			}
 			err = l.calls.withdraw(call, err)
+			l.out.endCall(c)
 		}
 		if !unsent(err) {
 			return Answer{}, &RequestError{Node: node, Server: name, Err: err}
@@ -111,7 +114,7 @@ func (k *Kernel) awaitLink(ctx context.Context, deadline time.Time, node, name s
 }
 
 // sendLongCall sends a call that has a stream, or a body too long for one frame.
-func (l *link) sendLongCall(ctx context.Context, name string, m *Message, corr uint64, deadline time.Time) error {
+func (l *link) sendLongCall(ctx context.Context, c *charge, m *Message, corr uint64, deadline time.Time) error {
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, ErrTimeout)
 	defer cancel()
 	open := wire.Msg{Kind: wire.KindOpen, Corr: corr, TTL: millis(time.Until(deadline)), Hdr: m.Hdr}
@@ -120,7 +123,7 @@ func (l *link) sendLongCall(ctx context.Context, name string, m *Message, corr u
 	} else {
 		open.Mode, open.HasSize, open.Size = wire.ModeCall, true, uint64(len(m.Body))
 	}
-	o, err := l.out.sendOpen(ctx, name, m.Urgent, &open)
+	o, err := l.out.sendOpen(ctx, c, m.Urgent, &open)
 	if err != nil {
 		return err
 	}
@@ -154,7 +157,7 @@ func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 		return l.out.sendCast(ctx, names[0], m)
 	}
 	open := wire.Msg{Kind: wire.KindOpen, Mode: wire.ModeCast, Hdr: m.Hdr, HasSize: true, Size: uint64(len(m.Body))}
-	o, err := l.out.sendOpen(ctx, names[0], m.Urgent, &open)
+	o, err := l.out.sendOpen(ctx, castCharge(names[0], m), m.Urgent, &open)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,8 @@
 //     in [Stats], logged, and reported per server to Config.OnEvent. A burst does
 //     not overflow the queue of a reachable node, and [Kernel.Close] sends it.
 //   - Isolation. Casts that wait for a full service delay other casts to its node,
-//     but not the calls to other services.
+//     but not the calls to other services. A waiting cast that is larger than
+//     Config.Window also delays the calls whose bodies exceed 256 KiB.
 //   - Backpressure. Queues, flow-control windows, streams, bodies and names all
 //     have limits. At a limit the sender blocks, or gets an error or an event.
 //

@@ -85,15 +85,15 @@ func (o *outbox) init(l *link, c net.Conn) {
 }
 
 // sendCall sends a call whose body fits in one frame. It blocks until there is capacity.
-func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pendingCall, limit *timeLimit) error {
+func (o *outbox) sendCall(ctx context.Context, c *charge, m *Message, call *pendingCall, limit *timeLimit) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, limit, at, castCharge{}); err != nil {
+	if err := o.lockForRequest(ctx, limit, at, c); err != nil {
 		return err
 	}
-	to, b := o.name(name), &o.fill.lanes[at]
+	to, b := o.name(c.server), &o.fill.lanes[at]
 	was := len(*b)
 	*b = wire.AppendCall(*b, call.id(), to, millis(limit.left), wireLane, m.Hdr, m.Body)
-	o.countRequest(at, len(*b)-was, name, false)
+	o.countRequest(at, len(*b)-was, c.server, false)
 	o.flushNow(!call.isAlone())
 	return nil
 }
@@ -101,7 +101,7 @@ func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pe
 // sendCast sends a cast whose body fits in one frame. It blocks until there is capacity.
 func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, nil, at, castCharge{name, len(m.Hdr) + len(m.Body)}); err != nil {
+	if err := o.lockForRequest(ctx, nil, at, castCharge(name, m)); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
@@ -120,7 +120,7 @@ func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 // sendMulti is like sendCast, but addresses one frame to several servers.
 func (o *outbox) sendMulti(ctx context.Context, names []string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, nil, at, castCharge{names[0], len(m.Hdr) + len(m.Body)}); err != nil {
+	if err := o.lockForRequest(ctx, nil, at, castCharge(names[0], m)); err != nil {
 		return err
 	}
 	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
@@ -142,10 +142,10 @@ func (o *outbox) sendMulti(ctx context.Context, names []string, m *Message) erro
 
 // sendOpen opens the stream of a request and sends m, its OPEN frame. It blocks until
 // both the window and the stream limit allow that.
-func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire.Msg) (*outStream, error) {
+func (o *outbox) sendOpen(ctx context.Context, c *charge, urgent bool, m *wire.Msg) (*outStream, error) {
 	castTo := ""
-	if m.Mode == wire.ModeCast {
-		castTo = name
+	if c.cast {
+		castTo = c.server
 	}
 	at, wireLane := lane(urgent)
 	class := streamNormal
@@ -153,7 +153,7 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 		class = streamUrgent
 	}
 	for woken := false; ; woken = true {
-		if err := o.lockForRequest(ctx, nil, at, castCharge{castTo, len(m.Hdr) + ahead(m)}); err != nil {
+		if err := o.lockForRequest(ctx, nil, at, c); err != nil {
 			if woken {
 				o.link.outs.passTurn(class)
 			}
@@ -161,11 +161,11 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 		}
 		s, freed, err := o.link.outs.open(class, castTo, 0)
 		if s != nil {
-			m.Sid, m.Lane, m.Dst = s.sid, wireLane, o.name(name)
+			m.Sid, m.Lane, m.Dst = s.sid, wireLane, o.name(c.server)
 			b := &o.fill.lanes[at]
 			was := len(*b)
 			*b = wire.Append(*b, m)
-			o.countRequest(at, len(*b)-was+ahead(m), name, false) // a long cast is confirmed through its stream
+			o.countRequest(at, len(*b)-was+ahead(m), c.server, false) // a long cast is confirmed through its stream
 			o.flushSoon()
 			return s, nil
 		}
@@ -178,6 +178,20 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 		case <-ctx.Done():
 			return nil, ctxError(ctx)
 		}
+	}
+}
+
+// endCall records that the call of c has ended, or was not sent.
+func (o *outbox) endCall(c *charge) {
+	if !c.counted {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	yielded := o.window.mustYield(c.server)
+	o.window.removeCall(c)
+	if yielded && !o.window.mustYield(c.server) {
+		o.capacity.broadcast()
 	}
 }
 
@@ -404,39 +418,61 @@ func (o *outbox) lock() error {
 	return nil
 }
 
-// A castCharge describes a cast to the flow-control window. It is zero for a call.
-type castCharge struct {
-	server string
-	size   int
-}
-
 // lockForRequest is like lock, but first waits until the lane has capacity for a
 // request. It fails when ctx is done, or at the time limit unless that is nil.
-func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int, cast castCharge) error {
-	for {
-		if err := o.lock(); err != nil {
-			return err
+func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int, c *charge) error {
+	err := o.lock()
+	blockedCast := false
+	for err == nil {
+		beyondShare := c.cast && !o.window.sharesWithCast(lane, c.size) && !o.link.k.isBestEffort(c.server)
+		admitted := o.window.admits(lane) && (!beyondShare || o.window.mayBorrow(lane, c.size))
+		yields := !c.cast && !c.counted && lane == laneNormal && o.window.mustYield(c.server)
+		if beyondShare && !admitted && !blockedCast {
+			blockedCast = true
+			o.window.blockedCasts++
 		}
-		beyondShare := cast.server != "" && !o.window.sharesWithCast(lane, cast.size) && !o.link.k.isBestEffort(cast.server)
-		admitted := o.window.admits(lane) && (!beyondShare || o.window.mayBorrow(lane, cast.size))
+
 		switch {
 		case o.closing:
 			o.mu.Unlock()
-			return errClosing
-		case admitted && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+			err = errClosing
+		case admitted && !yields && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+			if blockedCast {
+				o.unblockCastLocked()
+			}
 			if beyondShare {
-				o.window.borrow(cast.size)
+				o.window.borrow(c.size)
+			}
+			if !c.cast {
+				o.window.addCall(c)
 			}
 			return nil
 		case !admitted && !o.window.reported:
 			b := &o.fill.lanes[laneControl]
 			*b = o.window.appendBlocked(*b, o.link.k.now())
 			o.flushSoon()
-			continue
+		default:
+			err = o.waitCapacity(ctx, limit)
 		}
-		if err := o.waitCapacity(ctx, limit); err != nil {
-			return err
+		if err == nil {
+			err = o.lock()
 		}
+	}
+
+	if blockedCast {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.unblockCastLocked()
+	}
+	return err
+}
+
+// unblockCastLocked records that a cast no longer waits for the window, and wakes the calls that
+// have yielded to it.
+func (o *outbox) unblockCastLocked() {
+	o.window.blockedCasts--
+	if o.window.blockedCasts == 0 && o.window.callsDominate() {
+		o.capacity.broadcast()
 	}
 }
 

@@ -180,6 +180,30 @@ type sendWindow struct {
 	borrowed  int64 // bytes of the urgent casts that were sent beyond the share of casts
 	blockedAt int64 // when BLOCKED was last sent, as a value of Kernel.now; 0 if never
 	reported  bool  // BLOCKED was sent since the last credit
+
+	blockedCasts int            // senders that wait for the share of casts
+	calls        map[string]int // by server, the open calls that found half of the window in use
+	callBytes    int64          // their total size
+}
+
+// A charge describes a request to a [sendWindow].
+type charge struct {
+	server  string
+	size    int // the approximate number of bytes that it takes
+	cast    bool
+	counted bool // it is in sendWindow.calls
+}
+
+// callCharge returns the charge of a call, which must be passed to [outbox.endCall] afterward.
+func callCharge(server string, m *Message) *charge {
+	const framing = 16 // so that empty requests count too
+	return &charge{server: server, size: framing + len(m.Hdr) + min(len(m.Body), streamCredit)}
+}
+
+func castCharge(server string, m *Message) *charge {
+	c := callCharge(server, m)
+	c.cast = true
+	return c
 }
 
 // reserveShare is the inverse of the part of the initial window that is reserved for urgent
@@ -205,7 +229,7 @@ func (w *sendWindow) admits(lane int) bool {
 // therefore stop one reserve earlier than calls, and urgent casts a quarter of a reserve earlier.
 func (w *sendWindow) sharesWithCast(lane, size int) bool {
 	// An idle peer may withhold a quarter of the window, and any cast must fit in the rest.
-	after := w.left - min(int64(size), w.reserve*reserveShare/2)
+	after := w.left - min(int64(size), w.half())
 	if lane == laneUrgent {
 		return after > w.reserve+w.reserve/4
 	}
@@ -219,9 +243,46 @@ func (w *sendWindow) mayBorrow(lane, size int) bool {
 }
 
 // borrow counts a cast that mayBorrow has allowed.
-func (w *sendWindow) borrow(size int) {
-	const framing = 16 // so that empty casts count too
-	w.borrowed += int64(size) + framing
+func (w *sendWindow) borrow(size int) { w.borrowed += int64(size) }
+
+// mustYield reports whether a call to the server must let the blocked casts go first. Calls may fill
+// more of the window than casts, so the callers of a slow server would otherwise take every credit.
+// The casts may instead be blocked by their own backlog, so a server without open calls is exempt.
+func (w *sendWindow) mustYield(server string) bool {
+	return w.blockedCasts > 0 && w.callsDominate() && w.calls[server] > 0
+}
+
+// callsDominate reports whether calls may hold more than half of the window. That is an upper bound,
+// because the peer does not report which requests it has accepted.
+func (w *sendWindow) callsDominate() bool { return w.callBytes > w.half() }
+
+// half returns half of the initial size.
+func (w *sendWindow) half() int64 { return w.reserve * reserveShare / 2 }
+
+// addCall counts a call once. It skips the calls of a link without a backlog, which keeps them cheap.
+func (w *sendWindow) addCall(c *charge) {
+	if w.left > w.half() || c.counted {
+		return
+	}
+	if w.calls == nil {
+		w.calls = make(map[string]int)
+	}
+	c.counted = true
+	w.calls[c.server]++
+	w.callBytes += int64(c.size)
+}
+
+// removeCall undoes addCall for a call that it has counted.
+func (w *sendWindow) removeCall(c *charge) {
+	c.counted = false
+	w.callBytes -= int64(c.size)
+	w.calls[c.server]--
+	if w.calls[c.server] == 0 {
+		delete(w.calls, c.server)
+	}
+	if len(w.calls) == 0 {
+		w.calls = nil
+	}
 }
 
 // add adds the bytes of a CREDIT. The window may exceed its initial size only after BLOCKED.

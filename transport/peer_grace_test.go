@@ -246,6 +246,102 @@ func TestUrgentCastOvertakesABacklogOfCalls(t *testing.T) {
 	})
 }
 
+// answerOne makes r accept one more request, and answers the calls that it has accepted.
+func (r *recorder) answerOne() {
+	r.take(1)
+	r.mu.Lock()
+	got := r.got
+	r.got = nil
+	r.mu.Unlock()
+	for _, d := range got {
+		d.Call.Reply(nil)
+	}
+}
+
+func TestSustainedBacklogOfCallsDoesNotStarveCasts(t *testing.T) {
+	tests := []struct {
+		name                string
+		callers, call, cast int
+	}{
+		{"the calls exceed the window", 100, 60_000, 10},
+		{"the calls exceed only the share of casts", 56, 60_000, 10},
+		{"chunked", 30, 200_000, 300_000},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			pair(t, func(w *world, a, b *transport.Kernel) {
+				slow, box := record(w, b, "slow", 0), record(w, b, "box", -1)
+				var load sync.WaitGroup
+				defer load.Wait()
+				ctx, cancel := contextFor(w, 20*time.Second)
+				defer cancel()
+				request := transport.Message{Body: make([]byte, tt.call)}
+				for range tt.callers {
+					load.Go(func() {
+						var err error
+						for err == nil {
+							_, err = a.Call(ctx, "b", "slow", request)
+						}
+					})
+				}
+				load.Go(func() {
+					for ctx.Err() == nil {
+						pass(50 * time.Millisecond)
+						slow.answerOne()
+					}
+				})
+
+				for sent := 1; sent <= 3; sent++ {
+					pass(time.Second)
+					err := a.Cast(ctx, "b", "box", transport.Message{Body: make([]byte, tt.cast)})
+					if err != nil || len(box.bodies()) != sent {
+						w.t.Fatalf("cast %d did not arrive: %v", sent, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Calls that a server has accepted look like a backlog to their sender.
+func TestCallsThatYieldToAStuckCastResume(t *testing.T) {
+	for name, answer := range map[string]bool{"calls are answered": true, "the cast gives up": false} {
+		t.Run(name, func(t *testing.T) {
+			pair(t, func(w *world, a, b *transport.Kernel) {
+				record(w, b, "box", 0)
+				busy := record(w, b, "busy", -1)
+				b.Register("echo", &echo{})
+				m := transport.Message{Body: make([]byte, 60_000)}
+				fillWindow(w, a, m)
+				casting, giveUp := contextFor(w, time.Minute)
+				defer giveUp()
+				go a.Cast(casting, "b", "box", m)
+				settle()
+
+				const calls = 50
+				for range calls {
+					go a.Call(w.t.Context(), "b", "busy", m)
+				}
+				first := busy.calls()
+				if _, err := a.Call(w.t.Context(), "b", "echo", body("x")); err != nil {
+					w.t.Errorf("call of an idle server: %v", err)
+				}
+
+				if answer {
+					for _, call := range first {
+						call.Reply(nil)
+					}
+				} else {
+					giveUp()
+				}
+				if got := len(busy.calls()); got != calls {
+					w.t.Errorf("%d of %d calls arrived", got, calls)
+				}
+			})
+		})
+	}
+}
+
 // Each new link brings a new window, and the receiver rejects a backlog of several.
 func TestLinkWithABlockedSenderIsNotIdle(t *testing.T) {
 	bubble(t, func(w *world) {

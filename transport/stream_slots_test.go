@@ -71,7 +71,7 @@ func TestUnusedStreamSlotWakesTheNextWaiter(t *testing.T) {
 		var refused atomic.Int64
 		for i := range waiters {
 			go func() {
-				if _, err := o.sendOpen(t.Context(), "server", i%2 == 0, new(wire.Msg)); errors.Is(err, errClosing) {
+				if _, err := o.sendOpen(t.Context(), &charge{server: "server"}, i%2 == 0, new(wire.Msg)); errors.Is(err, errClosing) {
 					refused.Add(1)
 				}
 			}()
