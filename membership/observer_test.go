@@ -14,6 +14,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -36,6 +37,7 @@ type observer struct {
 	number   int // in audience.runs
 	config   membership.Config
 	warnings lockedText
+	probes   *clusterhttp.Handler
 
 	peers      map[string]membership.Member // kept from Events
 	story      map[string][]membership.EventKind
@@ -77,7 +79,11 @@ func (a *audience) configure(c *membership.Config) {
 // observe subscribes to the node that was configured last.
 func (a *audience) observe(c *membership.Cluster) *observer {
 	o := a.starting
-	o.Cluster = c
+	probes, err := clusterhttp.New(c, clusterhttp.Config{LoopbackOnly: true})
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	o.Cluster, o.probes = c, probes
 	a.locked(func() {
 		o.number = len(a.runs)
 		a.runs = append(a.runs, o)

@@ -248,6 +248,9 @@ func (s *schedule) close(o *observer) {
 	if by, err := s.callKey(o, "key", len(s.ids)); !errors.Is(err, transport.ErrClosed) {
 		o.errorf("after Close, CallKey = %q, %v, want ErrClosed", by, err)
 	}
+	if o.probes.Ready(s.Context()) == nil {
+		o.errorf("it is ready after Close")
+	}
 }
 
 func (s *schedule) callKey(o *observer, key string, copies int) (string, error) {
@@ -318,7 +321,9 @@ func (s *schedule) settle() {
 		s.checkLinks(o)
 		switch err := o.CheckRouting(); {
 		case errors.Is(err, membership.ErrOut) && s.wasExpelled(o):
-			// It waits for an operator.
+			if o.probes.Ready(s.Context()) == nil {
+				o.errorf("it is ready, although it is out")
+			}
 		case err != nil || !o.Ring().Equal(seed.Ring()):
 			o.errorf("CheckRouting = %v with the ring %q, and the seed has %q", err, ids(o.Cluster), ids(seed.Cluster))
 		default:
@@ -386,7 +391,7 @@ func (s *schedule) checkServes(o *observer) {
 	if !converges(o.Cluster, 5*time.Second) {
 		o.errorf("it does not converge")
 	}
-	if err := o.CheckRouting(); err != nil {
+	if err := o.probes.Ready(s.Context()); err != nil {
 		o.errorf("it is not ready: %v", err)
 	}
 	for range 4 {
@@ -440,7 +445,12 @@ func (s *schedule) checkBacklog() {
 	s.note("backlog from %s to %s", from.ID(), to.ID())
 	server := s.flood(from, to)
 	defer s.endHangs()
-	pass(40 * time.Second)
+	for range 8 { // longer than Ready tolerates failed polls
+		pass(5 * time.Second)
+		if err := from.probes.Ready(s.Context()); err != nil {
+			from.errorf("the backlog has made it unready: %v", err)
+		}
+	}
 
 	if _, err := genserver.Call[string](s.Context(), from.Kernel(), "id@"+to.ID(), "id", struct{}{}); err != nil {
 		from.errorf("call of an idle server: %v", err)

@@ -129,6 +129,7 @@ var packageRules = []packageRule{
 		may: []string{"hashring", "vectorclock", "transport", "transport/genserver", "transport/wire", "membership/internal/..."},
 		testMay: []string{
 			"transport/transporttest", "membership/clustertest",
+			"membership/clusterhttp", // the schedules check the readiness probe
 		},
 	},
 	{dir: "membership/clustertest", may: []string{"membership", "transport", "transport/genserver", "transport/transporttest"}},
