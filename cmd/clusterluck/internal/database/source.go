@@ -141,7 +141,7 @@ func parsePostgres(source string) (*pgx.ConnConfig, error) {
 	if err != nil || passwordPattern.MatchString(fmt.Sprintln(c.Host, c.User, c.Database, c.RuntimeParams)) {
 		return nil, errPostgres
 	}
-	if strings.Contains(c.Host, "@") { // the end of a password that has one
+	if hasAtInHost(c) {
 		return nil, errEscaping
 	}
 	if ShowsPassword(c.User) || ShowsPassword(c.Database) { // as in dbname=URL, which only psql expands
@@ -150,6 +150,16 @@ func parsePostgres(source string) (*pgx.ConnConfig, error) {
 	maps.DeleteFunc(c.RuntimeParams, isClientParameter)
 	suitPoolers(c)
 	return c, nil
+}
+
+// hasAtInHost reports whether the driver has taken the end of a password with an @ for a host, or with a comma for several.
+func hasAtInHost(c *pgx.ConnConfig) bool {
+	for _, fallback := range c.Fallbacks {
+		if strings.Contains(fallback.Host, "@") {
+			return true
+		}
+	}
+	return strings.Contains(c.Host, "@")
 }
 
 func isClientParameter(name, _ string) bool { return clientPattern.MatchString(name) }

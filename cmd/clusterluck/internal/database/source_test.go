@@ -90,6 +90,20 @@ func TestPostgresPasswordNeedsOnlyTheEscapesOfTheDriver(t *testing.T) {
 	}
 }
 
+func TestNoPartOfAnUnescapedPasswordIsShown(t *testing.T) {
+	const marks = `@/?#:,&=%[]( `
+	for _, form := range []string{"postgres://u:%s@h/d", "postgres://u:%s@h:1,i:2?sslmode=disable", "mysql://u:%s@h/d", "u:%s@tcp(h)/d"} {
+		for _, first := range marks {
+			for _, second := range marks {
+				source := fmt.Sprintf(form, fmt.Sprintf("SECRET%cSECRET%cSECRET", first, second))
+				if shown, _ := fieldsOf(source); strings.Contains(shown, "SECRET") {
+					t.Errorf("%s: errors may show %q", source, shown)
+				}
+			}
+		}
+	}
+}
+
 func TestOnlySettingsReachTheServer(t *testing.T) {
 	for _, source := range []string{
 		"postgres://h/d?search_path=shop&binary_parameters=yes&pool_max_conns=9&x-migrations-table=m",
