@@ -106,7 +106,7 @@ func BenchmarkStream(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(1 << 20)
 	b.ResetTimer()
-	if _, err := x.Call(ctx, "b", "sink", transport.Message{Stream: io.LimitReader(endless{}, int64(b.N)<<20)}); err != nil {
+	if _, err := x.Call(ctx, "b", "sink", transport.Message{Stream: io.LimitReader(filler{}, int64(b.N)<<20)}); err != nil {
 		b.Fatal(err)
 	}
 }

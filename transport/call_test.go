@@ -9,6 +9,7 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -231,7 +232,7 @@ func TestStreams(t *testing.T) {
 func TestClosedStreamStopsItsWriter(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
-		source := &countingReader{r: endless{}, closed: make(chan struct{})}
+		source := &countingReader{r: new(longStream), closed: make(chan struct{})}
 		go a.Call(w.t.Context(), "b", "box", transport.Message{Stream: source})
 		settle()
 		box.got[0].Stream.Close()
@@ -253,9 +254,21 @@ type shortReader struct{ r io.Reader }
 
 func (r *shortReader) Read(p []byte) (int, error) { return r.r.Read(p[:min(len(p), 1000)]) }
 
-type endless struct{}
+// A filler supplies as many bytes as are requested. Use it only behind a limit.
+type filler struct{}
 
-func (endless) Read(p []byte) (int, error) { return len(p), nil }
+func (filler) Read(p []byte) (int, error) { return len(p), nil }
+
+// A longStream is longer than any test reads, and counts the bytes read from it.
+type longStream struct{ n atomic.Int64 }
+
+func (s *longStream) Read(p []byte) (int, error) {
+	if s.n.Add(int64(len(p))) > 1<<30 {
+		// An error would make the kernel close the stream, which is the result that several tests want.
+		panic("the kernel has read over 1 GiB of a stream that it should have stopped")
+	}
+	return len(p), nil
+}
 
 type countingReader struct {
 	r      io.Reader

@@ -29,8 +29,8 @@ func (w *world) route(a, b string, rtt time.Duration, rate int) {
 	w.net.Set(b, a, f)
 }
 
-// A sink counts the bytes of requests and their streams. It answers an empty call with an
-// endless stream.
+// A sink counts the bytes of requests and their streams. It answers an empty call with a
+// longStream.
 type sink struct {
 	baseService
 	bytes atomic.Int64
@@ -53,7 +53,7 @@ func (s *sink) Deliver(d *transport.Delivery) bool {
 			call.Reply(nil)
 		}()
 	case len(d.Body) == 0:
-		call.ReplyStream(nil, endless{})
+		call.ReplyStream(nil, new(longStream))
 	default:
 		s.Write(s.reply)
 		call.Reply(s.reply)
@@ -65,7 +65,7 @@ func (s *sink) Deliver(d *transport.Delivery) bool {
 type transfer func(ctx context.Context, a *transport.Kernel, s *sink)
 
 func upload(ctx context.Context, a *transport.Kernel, _ *sink) {
-	a.Call(ctx, "b", "sink", transport.Message{Stream: endless{}})
+	a.Call(ctx, "b", "sink", transport.Message{Stream: new(longStream)})
 }
 
 func download(ctx context.Context, a *transport.Kernel, s *sink) {
@@ -171,7 +171,7 @@ func TestTransfersFillALongPath(t *testing.T) {
 // bursts is a transfer that pauses, so that it starts with a large window and an empty path.
 func bursts(ctx context.Context, a *transport.Kernel, _ *sink) {
 	for err := error(nil); err == nil; {
-		_, err = a.Call(ctx, "b", "sink", transport.Message{Stream: io.LimitReader(endless{}, 4<<20)})
+		_, err = a.Call(ctx, "b", "sink", transport.Message{Stream: io.LimitReader(filler{}, 4<<20)})
 	}
 }
 

@@ -30,7 +30,7 @@ func TestOpenWorkStaysOnARetiredLink(t *testing.T) {
 				if err := b.Register("sink", new(sink)); err != nil {
 					w.t.Fatal(err)
 				}
-				got, err := a.Call(w.t.Context(), "b", "sink", transport.Message{}) // an endless stream
+				got, err := a.Call(w.t.Context(), "b", "sink", transport.Message{}) // a long stream
 				if err != nil {
 					w.t.Fatal(err)
 				}

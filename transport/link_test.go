@@ -329,7 +329,7 @@ func TestBreakFailsWorkInFlight(t *testing.T) {
 		box := record(w, b, "box", -1)
 		back := record(w, a, "back", -1)
 		long := body(strings.Repeat("x", 5<<20))
-		source := &countingReader{r: endless{}, closed: make(chan struct{})}
+		source := &countingReader{r: new(longStream), closed: make(chan struct{})}
 		results := make(chan error, 4)
 		w.net.Change("a", "b", func(f *transporttest.Faults) { f.Rate = 1 << 20 })
 		go func() { _, err := a.Call(w.t.Context(), "b", "box", transport.Message{Stream: source}); results <- err }()
@@ -376,7 +376,7 @@ func TestBreakFailsWorkInFlight(t *testing.T) {
 func TestBreakEndsStalledWork(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box, full := record(w, b, "box", -1), record(w, b, "full", 0)
-		source := &countingReader{r: endless{}, closed: make(chan struct{})}
+		source := &countingReader{r: new(longStream), closed: make(chan struct{})}
 		go a.Call(w.t.Context(), "b", "box", transport.Message{Stream: source})
 		go a.Call(w.t.Context(), "b", "full", body("call"))
 		settle()

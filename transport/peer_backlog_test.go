@@ -310,11 +310,13 @@ func TestBackloggedMulticastCopiesAreBounded(t *testing.T) {
 	})
 }
 
-// A tap is an endless stream that records whether it was closed.
-type tap struct{ closed atomic.Bool }
+// A tap is a longStream that records whether it was closed.
+type tap struct {
+	longStream
+	closed atomic.Bool
+}
 
-func (t *tap) Read(p []byte) (int, error) { return len(p), nil }
-func (t *tap) Close() error               { t.closed.Store(true); return nil }
+func (t *tap) Close() error { t.closed.Store(true); return nil }
 
 // A request stream is closed when its call times out, even if the call is still in a busy service's backlog.
 func TestStreamsOfCanceledCallsAreClosed(t *testing.T) {

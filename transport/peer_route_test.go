@@ -128,7 +128,7 @@ func TestRelayClosesInTimeAlthoughItsConnectionsDoNot(t *testing.T) {
 				if err := b.Register("sink", new(sink)); err != nil {
 					w.t.Fatal(err)
 				}
-				got, err := a.Call(w.t.Context(), "b", "sink", transport.Message{}) // an endless stream
+				got, err := a.Call(w.t.Context(), "b", "sink", transport.Message{}) // a long stream
 				if err != nil {
 					w.t.Fatal(err)
 				}
@@ -170,14 +170,6 @@ func TestFailedRelayedDialsLeakNoStream(t *testing.T) {
 	})
 }
 
-// A counted is an endless stream that counts the bytes read from it.
-type counted struct{ n atomic.Int64 }
-
-func (c *counted) Read(p []byte) (int, error) {
-	c.n.Add(int64(len(p)))
-	return len(p), nil
-}
-
 // A source answers each call with its stream.
 type source struct {
 	baseService
@@ -198,7 +190,7 @@ func TestRelayedStreamsStopAtTheirWindowsAndReturnThem(t *testing.T) {
 		w.route("c", "b", 20*time.Millisecond, 12_500_000)
 		var load sync.WaitGroup
 		for from, to := range map[*transport.Kernel]*transport.Kernel{a: b, b: a} {
-			sent := new(counted)
+			sent := new(longStream)
 			if err := to.Register("source", source{stream: sent}); err != nil {
 				w.t.Fatal(err)
 			}
