@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -77,7 +76,9 @@ func encodeDocument(v any) ([]byte, error) {
 	if err := encoder.Encode(v); err != nil {
 		return nil, err
 	}
-	text := unescapeReplacement(bytes.TrimSpace(b.Bytes()))
+
+	// Hosts compare documents by their stored hashes, and would rewrite those of another version of Go.
+	text := stableEscapes(bytes.TrimSpace(b.Bytes()), v)
 	switch {
 	case string(text) == "null":
 		return nil, nil
@@ -85,15 +86,4 @@ func encodeDocument(v any) ([]byte, error) {
 		return nil, fmt.Errorf("%d bytes exceed the limit of %d", len(text), MaxStateSize)
 	}
 	return text, nil
-}
-
-// unescapeReplacement gives U+FFFD one spelling in a JSON text. Only some versions of Go escape it where it replaces
-// invalid UTF-8. Hosts compare documents by their hashes, and would otherwise rewrite each other's.
-func unescapeReplacement(text []byte) []byte {
-	const escaped, backslash = `\ufffd`, `\\`
-	if !bytes.Contains(text, []byte(escaped)) {
-		return text
-	}
-	// The first pair skips an escaped backslash, which starts no sequence.
-	return []byte(strings.NewReplacer(backslash, backslash, escaped, "\ufffd").Replace(string(text)))
 }

@@ -1,0 +1,6 @@
+//go:build !go1.27 || !goexperiment.jsonv2
+
+package entity
+
+// stableEscapes returns text, because this version of encoding/json defines the escape sequences of documents.
+func stableEscapes(text []byte, _ any) []byte { return text }
