@@ -24,9 +24,8 @@ func TestWorkThatWouldTakeHoursIsRefused(t *testing.T) {
 	}{
 		{2, "replay --topology nodes --trace seq:n=1e4 --window 1 --csv", "use a larger --window"},
 		{2, "run --algo rendezvous --nodes 100001 --keys seq:n=9 --only memory", "limit of 100000 nodes"},
-		{8, "tune --nodes 5 --weights 41943 --peak 1.1 --keys seq:n=1", "A key cannot be split"},
-		{2, "tune --nodes 5 --weights 41944 --peak 1.1 --keys seq:n=1", "a smaller --max-points"},
-		{8, "tune --nodes 5 --weights 41944 --peak 1.1 --keys seq:n=1 --max-points 159", "A key cannot be split"},
+		{2, "tune --nodes 30 --weights 60000 --peak 1.1", "limit of 1500000"},
+		{8, "tune --nodes 30 --weights 60000 --peak 1.1 --keys seq:n=1", "A key cannot be split"},
 		{8, "tune --nodes 1e5 --peak 1.1 --keys seq:n=1000", "A key cannot be split"},
 	} {
 		if stdout, stderr := expect(t, tt.code, tt.line); !strings.Contains(strings.Join(strings.Fields(stdout+stderr), " "), tt.want) {
@@ -79,8 +78,6 @@ func TestExactWeightsAreRefusedForALargeRing(t *testing.T) {
 		"plan --from nodes --from-scheme nginx --to one",
 		"replay --topology one --trace seq:n=9 --churn churn",
 		"run --nodes 4 --weights 53000 --algo nginx --only memory --keys seq:n=9",
-		"tune --topology nodes --peak 1.1",
-		"tune --nodes 30 --weights 60000 --peak 1.1",
 		"tune --nodes 600 --weights 60000 --peak 100 --keys seq:n=1000",
 	}, ringCommands...) {
 		// A small machine reaches its own limit first.

@@ -110,24 +110,7 @@ func (e *env) tuneConfig(t *tuneCommand) (c tune.Config, mc measure.Config, err 
 		return c, mc, err
 	}
 	c.Points = min(points[0], mostPoints(c.Nodes))
-	return c, mc, checkTunable(c.Nodes, points[0])
-}
-
-// checkTunable refuses the weights that the other commands refuse at the default number of points,
-// unless maxPoints asks for fewer. A search builds dozens of rings, and would take minutes.
-func checkTunable(nodes []hashring.Node, maxPoints int) error {
-	size := topology.SizeOf(hashring.Options{}, nodes)
-	switch {
-	case size.Weight == int64(len(nodes)): // the weights cannot be smaller
-		return nil
-	case size.Weight > topology.MaxPoints: // no number of points helps, as the search reports
-		return nil
-	}
-	points := min(size.PerWeight, maxPoints)
-	if err := topology.CheckPoints(float64(size.Weight) * float64(points)); err != nil {
-		return cli.Usagef("total weight %d at %d points per unit of weight: %w; use smaller weights or a smaller --max-points", size.Weight, points, err)
-	}
-	return nil
+	return c, mc, nil
 }
 
 // tuneNodes returns the nodes to tune for, and makes mc measure the same ones.

@@ -8,6 +8,7 @@ package tune
 
 import (
 	"context"
+	"fmt"
 	"math/bits"
 	"runtime"
 	"slices"
@@ -44,6 +45,10 @@ const narrowMax = 5
 // largeWeight is the total weight above which a search that cannot succeed is
 // skipped. Smaller searches are quick, and show how close each setting gets.
 const largeWeight = 1 << 13
+
+// maxWork limits the total weight times the number of probe counts. Even if one point reaches the target,
+// each count takes over a dozen rings of that weight to search and measure.
+const maxWork = 6_000_000
 
 // Rings returns the maximum number of rings that [Search] tries.
 func (c Config) Rings() int64 {
@@ -98,6 +103,9 @@ func Search(ctx context.Context, c Config) (*Result, error) {
 	if err := size.Check(size.Bytes()); err != nil {
 		return nil, err
 	}
+	if err := s.checkWork(); err != nil {
+		return nil, err
+	}
 	for _, probes := range c.Probes {
 		s.tried = 0
 		cand, err := s.fewest(ctx, probes)
@@ -114,6 +122,16 @@ type searcher struct {
 	Config
 	weight int
 	tried  int64 // rings tried with the current probe count
+}
+
+// checkWork refuses weights that make even the shortest search slow.
+func (s *searcher) checkWork() error {
+	unweighted := s.weight == len(s.Nodes) // the weights cannot be smaller
+	if unweighted || int64(s.weight)*int64(len(s.Probes)) <= maxWork {
+		return nil
+	}
+	return fmt.Errorf("%w: total weight %d exceeds the limit of %d for these --probes; divide the weights by a common factor",
+		topology.ErrPoints, s.weight, maxWork/len(s.Probes))
 }
 
 func (s *searcher) step(n int64) {

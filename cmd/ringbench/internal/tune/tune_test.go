@@ -159,3 +159,29 @@ func TestRename(t *testing.T) {
 		t.Errorf("set 1 of %v is %v", nodes, other)
 	}
 }
+
+func TestOnlySlowWeightsAreRefused(t *testing.T) {
+	// An accepted search then ends before its first ring.
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	for _, tt := range []struct {
+		nodes, weight int
+		probes        []int
+		want          error
+	}{
+		{4, 65536, []int{1, 2, 3, 4}, context.Canceled},
+		{30, 50000, []int{1, 2, 3, 4}, context.Canceled},
+		{30, 50001, []int{1, 2, 3, 4}, topology.ErrPoints},
+		{30, 65536, []int{4}, context.Canceled},
+	} {
+		nodes := topology.Numbered(tt.nodes)
+		for i := range nodes {
+			nodes[i].Weight = tt.weight
+		}
+		c := tune.Config{Nodes: nodes, Peak: 2, Keys: keystest.Generate(t, "seq:n=99"), Probes: tt.probes, Points: 1}
+		if _, err := tune.Search(ctx, c); !errors.Is(err, tt.want) {
+			t.Errorf("%d nodes of weight %d, probes %v: got %v, want %v", tt.nodes, tt.weight, tt.probes, err, tt.want)
+		}
+	}
+}
