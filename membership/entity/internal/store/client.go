@@ -26,6 +26,8 @@ type Client struct {
 	// Clock corrects the times of alarms. Its offset is zero until it has been measured.
 	Clock Clock
 
+	setbacks setbacks
+
 	backend Backend
 	timeout time.Duration // of a read, and of a write whose caller has no later deadline
 	commits atomic.Uint64
@@ -127,6 +129,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 func (c *Client) Polled(now, began, ended time.Time) {
 	c.Outcomes.readSucceeded()
 	c.Clock.observe(now, began, ended)
+	c.setbacks.observe(sample{now, began, ended})
 }
 
 // Commits returns the number of writes that have succeeded.

@@ -8,9 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// maxEarlyDelay limits the delay of an alarm that the store has offered before its time. The host's clock may be
-// the wrong one, and may soon be corrected.
-const maxEarlyDelay = time.Minute
+// MaxEarlyDelay limits the delay of an alarm that the store has offered before its time. Either clock may soon be
+// corrected. If that is the store's, the limit tells package queue where to find the delayed rows.
+const MaxEarlyDelay = time.Minute
 
 // An Attempt is a delivery that has not consumed its stored row.
 type Attempt struct {
@@ -43,7 +43,7 @@ func Judge(a Attempt) Verdict {
 	case outcome == Postponed:
 		return postpone(a)
 	case outcome == Succeeded:
-		return Verdict{Delay: min(a.Early, maxEarlyDelay), Failures: a.Failures}
+		return Verdict{Delay: min(a.Early, MaxEarlyDelay), Failures: a.Failures}
 	case outcome == Failed:
 		v = Verdict{Status: store.StatusFailed, Delay: StoreDelay(a.Failures + 1), Failures: a.Failures + 1}
 	case ReceiverCrashed(a.Err):

@@ -79,6 +79,7 @@ type search struct {
 	watch    *watch      // set while the poller stands in for finder
 	upcoming time.Time   // of the last Progress
 	retryAt  time.Time   // after an error
+	delayed  *Pager      // the rows that restoreAlarms has yet to read, if any
 }
 
 // Start begins the queue's work in the background, until life ends. It calls wake if [Queue.Next] is needed
@@ -97,6 +98,14 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	}
 	if q.checked.Load() == nil {
 		_ = q.checkSchema(life) // the read reports a store that fails
+	}
+	restored, err := q.restoreAlarms(life, d.Share)
+	if err != nil {
+		q.Restart(policy.PollInterval)
+		return Progress{Next: s.retryAt}, err
+	}
+	if restored {
+		q.Suspend() // the finder's times are those of the fast clock
 	}
 	if len(d.Returned) > 0 {
 		s.returned = slices.Concat(d.Returned, s.returned)

@@ -1,0 +1,80 @@
+package queue
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// restoreAlarms gives a page of the host's alarms their own times again, if the store's clock has been set back. It
+// reports whether it has read one. After an error, the next call reads the same page.
+//
+// A clock that is an hour ahead offers the alarms of the next hour, and the hosts delay them by that clock. Once it
+// is corrected, they would be up to an hour late. Each delay is at most policy.MaxEarlyDelay, so their rows lie
+// close to the last time that the fast clock has shown.
+func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ error) {
+	s := &q.search
+	if s.delayed == nil {
+		step := q.config.Client.TakeSetback()
+		if step == (store.Setback{}) || !q.HasLeases() {
+			return false, nil
+		}
+		s.delayed = &Pager{Query: store.QueueQuery{
+			Kinds:  []string{q.config.Kind},
+			From:   step.From.Add(-policy.MaxEarlyDelay), // the hosts may have been behind
+			Within: step.Size + policy.MaxEarlyDelay + Overlap,
+		}}
+	}
+
+	ctx, cancel := context.WithTimeout(life, q.config.Timeout)
+	defer cancel()
+	pages := *s.delayed
+	rows, now, full, err := pages.Page(ctx, q.leases)
+	if err != nil {
+		return true, err
+	}
+	rows = slices.DeleteFunc(rows, func(r store.Row) bool {
+		return !r.IsAlarm() || r.Status != store.StatusWaiting || !r.Due.After(now) || !share.Has(r.Key)
+	})
+	for batch := range slices.Chunk(rows, MaxChanges) {
+		if err := q.restoreTimes(life, batch); err != nil {
+			return true, err
+		}
+	}
+
+	s.delayed = nil
+	if full {
+		s.delayed = &pages
+	}
+	return true, nil
+}
+
+// restoreTimes makes alarms due at their own times. A header lacks that time, so a first change makes the rows due
+// now, and returns it. If the second change fails, an alarm is merely offered early.
+func (q *Queue) restoreTimes(ctx context.Context, headers []store.Row) error {
+	delay := func(r store.Row, d time.Duration) store.Change {
+		return store.Change{QueueChange: store.QueueChange{ID: r.ID, OldDue: r.Due, Delay: d}, Pos: store.NoPosition}
+	}
+
+	var present, future []store.Change
+	for _, r := range headers {
+		present = append(present, delay(r, 0))
+	}
+	rows, err := q.Change(ctx, present)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range rows {
+		if r.Created.After(r.Due) {
+			future = append(future, delay(r, r.Created.Sub(r.Due)))
+		}
+	}
+	if len(future) > 0 {
+		_, err = q.Change(ctx, future)
+	}
+	return err
+}
