@@ -284,6 +284,37 @@ func TestSlowUpdateDoesNotStarveBehindASeparatedBacklog(t *testing.T) {
 	})
 }
 
+// Each rest between two jobs has slow updates, which lose to the quick ones and return.
+func TestLosingSlowUpdatesStarveNoQuickOnes(t *testing.T) {
+	const jobs = 20
+	withSeparated(t, func(t *testing.T, b *bank) {
+		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
+		var j journal
+		b.onDeposit.Store(j.hook(3*time.Second, nil))
+		b.scripts.Store(script("slow"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			tx.State.Balance++
+			elapse(600 * time.Millisecond)
+			return nil, nil
+		})
+		b.enqueueEach(jobs, "k")
+
+		var slow sync.WaitGroup
+		for _, node := range b.Nodes() {
+			ctx := b.within(time.Minute)
+			slow.Go(func() {
+				for spend(ctx, time.Second) == nil {
+					_, _ = runScript.Call(ctx, node, "k", "slow") // it may fail
+				}
+			})
+		}
+		b.updateThroughAll("k", 150, 400*time.Millisecond)
+		slow.Wait()
+
+		elapse(30 * time.Second)
+		j.wantFirstAttempts(t, jobs)
+	})
+}
+
 func TestRowThatWaitsForTheRateHoldsNoKey(t *testing.T) {
 	withSeparatedKind(t, entity.Kind[account]{MaxRate: 0.1}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))

@@ -64,7 +64,7 @@ var replicaShapes = [...]replicaShape{
 //
 // The manual states three limits, which [runLedger] recognizes: an update of a key that has just moved, the
 // time in which a lone replica notices a separated one, and calls that overlap with a write of a separated
-// replica. A slow call can keep losing those, and then fails, as may the key's other calls.
+// replica. A slow call can keep losing those, and then fails.
 func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](uint64(len(replicaShapes)), 200, 1000))
 	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 {
@@ -231,8 +231,7 @@ func (s *replicaSchedule) run(replicas int) {
 }
 
 // callBusyKey updates a key that has other callers. Among separated replicas a slow call may keep losing to
-// them, but must then back off, and name that cause. Its runs can use up the key's rests between jobs, so the
-// other calls of that key may time out meanwhile.
+// them, but must then back off, and name that cause. No other call may fail.
 func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Cluster, key string, work time.Duration) error {
 	_, err := touchChores.Call(ctx, node, key, work)
 
@@ -247,8 +246,8 @@ func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Clus
 		return fmt.Errorf("the error does not name the conflicts of %d runs: %w", runs, err)
 	}
 
-	if lost, events := s.runs.slowCallLost(name, callTime(ctx)); !lost {
-		return fmt.Errorf("%w, after %d runs of %v:\n%s", err, runs, work, events)
+	if began := callTime(ctx); work < slowCall || !s.runs.slowCallLost(name, began) {
+		return fmt.Errorf("%w, after %d runs of %v:\n%s", err, runs, work, s.runs.eventsSince(name, began))
 	}
 	s.logf("a call of %v has failed after %d runs: %v", work, runs, err)
 	return nil

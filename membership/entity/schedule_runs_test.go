@@ -243,9 +243,8 @@ func (l *runLedger) runsOfCall(ctx context.Context, name entityName) (runs int) 
 	return runs
 }
 
-// slowCallLost reports whether a slow call has lost a run to another call since the given time. If not,
-// it returns the key's events since then.
-func (l *runLedger) slowCallLost(name entityName, since time.Time) (lost bool, events string) {
+// slowCallLost reports whether a slow call has lost a run to another call since the given time.
+func (l *runLedger) slowCallLost(name entityName, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.historyLocked(name)
@@ -254,10 +253,17 @@ func (l *runLedger) slowCallLost(name entityName, since time.Time) (lost bool, e
 			continue
 		}
 		if winner := h.winnerOver(run, h.conflictOf(run)); winner != nil && winner.hasCall {
-			return true, ""
+			return true
 		}
 	}
-	return false, l.timeline(h, &handlerRun{began: since}, &handlerRun{began: time.Now()})
+	return false
+}
+
+// eventsSince describes the runs and the writes of an entity since the given time.
+func (l *runLedger) eventsSince(name entityName, since time.Time) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.timeline(l.historyLocked(name), &handlerRun{began: since}, &handlerRun{began: time.Now()})
 }
 
 // check fails the test for each repeated run without a cause. It adds the numbers of jobs and of calls to

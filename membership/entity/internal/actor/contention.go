@@ -19,6 +19,7 @@ type contention struct {
 	epoch    uint64 // of Tasks.Contention, before the state was last known to be current
 	admitted bool   // an update has been admitted since the state was loaded
 	refused  bool   // the last update was not admitted
+	slow     bool   // the handler of the last call took protocol.SlowUpdate or longer
 }
 
 // prepareRun is like prepare for a.run.
@@ -108,6 +109,11 @@ func (a *Activation) fenceUpdates(ctx context.Context) error {
 // while one of them runs a message or an alarm of the key.
 func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
 	tasks, c := a.pool.config.Tasks, &a.contention
+	if c.slow {
+		// That run is likely to lose its commit. An update that built on it would fail too, and its next attempt
+		// would wait behind the key's next job.
+		need = commit.Latest
+	}
 	if c.refused {
 		// The holder replaces the state, which is therefore worth loading only after its turn.
 		if err := tasks.AdmitUpdate(ctx, a.key, false); err != nil {

@@ -18,6 +18,9 @@ func ConflictAfter(work time.Duration) error {
 	return &genserver.Error{Code: CodeOf(ErrConflict), Text: ErrConflict.Error(), Data: binary.BigEndian.AppendUint32(nil, millis)}
 }
 
+// SlowUpdate is the duration of a handler from which its run takes much of a key's rest among separated replicas.
+const SlowUpdate = 50 * time.Millisecond
+
 // LostWork returns the time in a result of [ConflictAfter]. It is 0 for the conflict of an earlier release.
 func LostWork(conflict error) time.Duration {
 	remote, ok := errors.AsType[*genserver.Error](conflict)

@@ -35,6 +35,9 @@ func conflictPause(n int, work time.Duration) time.Duration {
 func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict)
+	if work >= protocol.SlowUpdate { // it has had its turn
+		c.yieldPlace()
+	}
 	pause := conflictPause(c.conflicts, work)
 	if pause == 0 {
 		return true

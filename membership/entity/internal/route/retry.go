@@ -74,6 +74,7 @@ type call struct {
 	crashes     int
 	conflicts   int
 	cutoff      time.Time // without a deadline, no attempt begins later
+	place       *heldCall // among the calls that wait for a hold of the key, or nil
 
 	cancel    context.CancelFunc // of the timeout that limit has added, if any
 	defaulted bool               // the context's deadline is that timeout
@@ -135,6 +136,8 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 		switch {
 		case !again || failures == 0:
 			// The first retry needs no backoff: usually the entity was only dormant, and had to be activated.
+		case protocol.IsHeld(failure) && !c.delivers():
+			c.awaitHold(ctx)
 		case storeFailed(err):
 			c.awaitStore(ctx, placement)
 		default:
@@ -462,8 +465,9 @@ func (c *call) withStoreError(err error) error {
 
 func (c *call) undelivered(cause error) error { return c.router.Undelivered(c.key, c.event, cause) }
 
-// close releases the call's timeout, and lets the entity drop its receipt.
+// close releases the call's timeout and its place, and lets the entity drop its receipt.
 func (c *call) close() {
+	c.yieldPlace()
 	if c.cancel != nil {
 		c.cancel()
 	}

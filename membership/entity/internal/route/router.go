@@ -23,6 +23,7 @@ type Router struct {
 	invalid    error // the fault in kind, if any
 	intercepts bool  // the node has outgoing interceptors
 	calls      openCalls
+	held       heldCalls
 	starter    atomic.Pointer[Starter]       // of the local host, if there is one
 	roster     atomic.Pointer[roster.Latest] // nil unless a replica has started that host
 

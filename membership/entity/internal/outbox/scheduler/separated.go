@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -127,6 +128,13 @@ func (s *Scheduler) mustWaitLocked(l *lane) bool {
 		s.noteWaitLocked()
 	}
 	return wait
+}
+
+// beginTurnLocked makes a task of a separated replica the first of a turn, unless its lane has one.
+func (s *Scheduler) beginTurnLocked(p *route.Placement, t *task) {
+	if s.separated(p) && t.lane.turnEnds.IsZero() {
+		t.lane.turnEnds = t.added.Add(policy.KeyTurn)
+	}
 }
 
 // turnIsOver reports whether the lane may lease no further row before its key has rested.

@@ -1,0 +1,125 @@
+package route
+
+import (
+	"container/list"
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// This file orders the calls that wait while a separated replica runs a job of their key.
+//
+// The key rests only briefly between two jobs, and a slow update takes the whole rest. If the calls polled
+// independently, a quick one could end up behind a slow one in every rest. So the call that has waited longest
+// polls, and the others follow it in order.
+
+const (
+	// heldPoll is the longest pause of the first call. A slow update at the holder halves the key's rest, and the
+	// calls of the other replicas must fit into that half.
+	heldPoll = 20 * time.Millisecond
+
+	// headStart is the time after the last refusal in which the calls go one at a time. The remaining ones then
+	// go together, so that a hot key still shares its commits.
+	headStart = 3 * heldPoll
+)
+
+// heldCalls holds a router's calls that have found their keys held. The zero value is ready for use, and is safe for
+// concurrent use.
+type heldCalls struct {
+	mu    sync.Mutex
+	byKey map[string]*heldQueue
+}
+
+// A heldQueue holds the calls of one key, in the order of their first refusals.
+type heldQueue struct {
+	calls   list.List // of *heldCall
+	refused time.Time // the last refusal of any of them
+}
+
+// A heldCall is a call's place in a heldQueue.
+type heldCall struct {
+	queue   *heldQueue
+	element *list.Element
+	first   chan struct{} // closed once no call is ahead of it
+}
+
+// awaitHold pauses a call that has been refused with protocol.ErrHeld.
+func (c *call) awaitHold(ctx context.Context) {
+	held := &c.router.held
+	c.place = held.refuse(c.key, c.place)
+
+	timer := time.NewTimer(heldPoll/2 + rand.N(heldPoll/2))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+
+	for !c.expired(ctx, 0) {
+		wait := time.Until(held.lastRefusal(c.place).Add(headStart))
+		if wait <= 0 {
+			return
+		}
+		timer.Reset(wait)
+		select {
+		case <-c.place.first:
+			return
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// yieldPlace removes the call from its key's queue, if it is in one.
+func (c *call) yieldPlace() {
+	if c.place != nil {
+		c.router.held.remove(c.key, c.place)
+		c.place = nil
+	}
+}
+
+// refuse records the refusal of a call, and returns its place. That is the last one if place is nil.
+func (h *heldCalls) refuse(key string, place *heldCall) *heldCall {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if place == nil {
+		place = h.addLocked(key)
+	}
+	place.queue.refused = time.Now()
+	return place
+}
+
+func (h *heldCalls) addLocked(key string) *heldCall {
+	if h.byKey == nil {
+		h.byKey = make(map[string]*heldQueue)
+	}
+	place := &heldCall{queue: h.byKey[key], first: make(chan struct{})}
+	if place.queue == nil {
+		place.queue = new(heldQueue)
+		h.byKey[key] = place.queue
+		close(place.first)
+	}
+	place.element = place.queue.calls.PushBack(place)
+	return place
+}
+
+func (h *heldCalls) lastRefusal(place *heldCall) time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return place.queue.refused
+}
+
+func (h *heldCalls) remove(key string, place *heldCall) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	calls := &place.queue.calls
+	wasFirst := calls.Front() == place.element
+	calls.Remove(place.element)
+	switch {
+	case calls.Len() == 0:
+		delete(h.byKey, key)
+	case wasFirst:
+		close(calls.Front().Value.(*heldCall).first)
+	}
+}
