@@ -18,6 +18,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -403,6 +404,36 @@ func TestSlowDrainIsLogged(t *testing.T) {
 		synctest.Wait()
 		if want := `msg="still draining" kind=x states=20 messages=0 other_hosts=0 remaining=55s`; !strings.Contains(log.String(), want) {
 			w.Errorf("the log lacks %s:\n%s", want, &log)
+		}
+	})
+}
+
+// The host in memory mode has no state to lose. It stays only because the job may read it.
+func TestStopDuringALongJobSucceedsBesideAKindInMemory(t *testing.T) {
+	inWorld(t, func(w *world) {
+		work := entity.Handle(add("job"), func(context.Context, *entity.Tx[int], int) (int, error) {
+			w.pass(90 * time.Second)
+			return 0, nil
+		})
+		db := storetest.NewMemory()
+		jobs := entity.Kind[int]{Name: "job", Store: db, Timeout: 5 * time.Minute, Handlers: []entity.Handler[int]{work}}
+		var log strings.Builder // the handler serializes the writes
+		a := w.start("a", func(c *service.Config) {
+			c.Kinds = append(c.Kinds, service.Host(jobs))
+			c.Node.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		})
+		w.pass(10 * time.Second)
+		if err := add("job").Enqueue(w.Context(), db, "k", 1); err != nil {
+			w.Fatal(err)
+		}
+
+		a.signal()
+		if err := a.wait(); err != nil {
+			w.Errorf("Run = %v", err)
+		}
+		synctest.Wait()
+		if text := log.String(); strings.Contains(text, `WARN msg="still draining"`) || !strings.Contains(text, "still draining") {
+			w.Errorf("got this log, want a slow drain without a warning:\n%s", text)
 		}
 	})
 }

@@ -110,7 +110,11 @@ func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context
 				others++
 			}
 		}
-		if others > 0 || stats.Store {
+
+		// A draining host is announced only while it waits for the running handlers that may read its entities.
+		self, _ := s.node.Member(s.node.ID())
+		awaitsHandlers := stats.Store || self.Hosts(stats.Kind)
+		if others > 0 || awaitsHandlers {
 			lastPossible = time.Now()
 		}
 		if s.DrainTimeout == 0 && time.Since(lastPossible) >= handoffTimeout {
@@ -118,7 +122,7 @@ func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context
 			return
 		}
 		level := slog.LevelWarn
-		if stats.Store && time.Now().Before(halfTime) { // a long handler is normal, and no state is at risk
+		if awaitsHandlers && time.Now().Before(halfTime) { // a long handler is normal
 			level = slog.LevelInfo
 		}
 		s.log.Log(ctx, level, "still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
