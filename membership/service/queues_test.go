@@ -38,3 +38,29 @@ func TestReplicaWithoutKindsReportsTheQueueOfAStoppedWorker(t *testing.T) {
 		}
 	})
 }
+
+// After a backoff, a message waits among the rows of a backlog, far from both of its ends.
+func TestStoreShowsAnUndeliverableMessageInsideABacklog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+	inFleet(t, func(f *fleet) {
+		const window = 10_000
+		r := f.startWith("x")
+		f.must(entity.Method[int, int]{Kind: "x", Name: "unknown"}.Enqueue(f.Context(), f.db, "k", 1))
+		f.pass(time.Second)
+		f.must(r.Close())
+
+		for range 2 {
+			for range window {
+				f.must(add("x").Enqueue(f.Context(), f.db, "k", 1))
+			}
+			f.pass(time.Minute)
+		}
+		kinds, err := entity.StoreAdmin{Store: f.db}.Stats(f.Context())
+		f.must(err)
+		if len(kinds) != 1 || kinds[0].Undeliverable != 1 {
+			f.Errorf("got %+v, want one undeliverable message", kinds)
+		}
+	})
+}

@@ -2,10 +2,12 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -57,7 +59,12 @@ func (q *Queue) addShortlisted(ctx context.Context, path Path, kind string, olde
 
 // CountUndeliverable counts the messages of any kind for which policy.UndeliverableRow holds.
 func (q *Queue) CountUndeliverable(ctx context.Context, kind string) (int, error) {
-	rows, err := q.activeRows(ctx, q.path(), kind)
+	path := q.path()
+	rows, err := q.activeRows(ctx, path, kind)
+	if err == nil && len(rows) >= store.MaxCount {
+		rows, err = q.appendOldest(ctx, path, kind, rows)
+	}
+
 	ids := make(map[string]bool)
 	for _, r := range rows {
 		if policy.UndeliverableRow(r) {
@@ -65,6 +72,21 @@ func (q *Queue) CountUndeliverable(ctx context.Context, kind string) (int, error
 		}
 	}
 	return min(len(ids), store.MaxCount), err
+}
+
+// appendOldest appends the oldest rows of a kind. After its backoff, an undeliverable message waits in the middle
+// of a backlog, where activeRows misses it. But it has had a turn, so it is older than the rest.
+func (q *Queue) appendOldest(ctx context.Context, path Path, kind string, rows []store.Row) ([]store.Row, error) {
+	const limit = 100 // these rows have their bodies
+	oldest, err := path.List(ctx, kind, limit)
+	switch {
+	case errors.Is(err, protocol.ErrConfig): // the store cannot list its rows
+		return rows, nil
+	case err != nil:
+		return nil, err
+	}
+	err = q.MarkUndeliverable(ctx, kind, oldest)
+	return append(rows, oldest...), err
 }
 
 // activeRows returns the headers and errors of the rows that are overdue, or due within a backoff. If either
