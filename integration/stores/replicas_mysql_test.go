@@ -22,4 +22,5 @@ func TestMySQLReplicasNeedOnlyTheDatabase(t *testing.T) {
 func TestMySQLJobsRunOnce(t *testing.T) {
 	t.Run("rollout", func(t *testing.T) { checkRolloutRunsJobsOnce(t, newMySQL(t).config().FormatDSN()) })
 	t.Run("separated", func(t *testing.T) { checkSeparatedReplicasRunJobsOnce(t, newMySQL(t).config().FormatDSN()) })
+	t.Run("stop", func(t *testing.T) { checkStopOfAllRunsHandlersOnce(t, newMySQL(t).config().FormatDSN()) })
 }

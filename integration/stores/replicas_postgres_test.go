@@ -34,6 +34,7 @@ func TestPostgresReplicasNeedOnlyTheDatabase(t *testing.T) {
 func TestPostgresJobsRunOnce(t *testing.T) {
 	t.Run("rollout", func(t *testing.T) { checkRolloutRunsJobsOnce(t, newServer(t).url()) })
 	t.Run("separated", func(t *testing.T) { checkSeparatedReplicasRunJobsOnce(t, newServer(t).url()) })
+	t.Run("stop", func(t *testing.T) { checkStopOfAllRunsHandlersOnce(t, newServer(t).url()) })
 }
 
 // BenchmarkPostgresReplicas compares durable calls between two nodes that trust each other through the

@@ -34,6 +34,7 @@ var (
 	replicaDatabase  = flag.String("replica", "", "database of TestReplicaProcess")
 	replicaProvider  = flag.String("provider", "", "URL of the provider, with which TestReplicaProcess also hosts orders")
 	replicaSeparated = flag.Bool("separated", false, "whether TestReplicaProcess cannot dial other replicas")
+	replicaNoNetwork = flag.Bool("no-network", false, "whether TestReplicaProcess declares that it has no network")
 )
 
 var (
@@ -75,6 +76,7 @@ func startLedgers(t *testing.T, database string) *service.App {
 	if *replicaSeparated {
 		c.Node.Network = closedNetwork{}
 	}
+	c.NoNetwork = *replicaNoNetwork
 	app, err := service.Start(t.Context(), store, c)
 	must(t, err)
 	return app
@@ -212,24 +214,29 @@ func (p *platform) crash(n, replacements int) {
 	p.Logf("killed %d and started %d: 30 keys were written after %v", n, replacements, time.Since(began).Round(time.Millisecond))
 }
 
-// replace starts new replicas, and gives all of the old ones 10 s to stop.
+// replace starts new replicas, and stops all of the old ones.
 func (p *platform) replace() {
 	blue, failed := p.backends, p.failed.Load()
 	p.launch(len(blue))
 	p.route(p.backends[len(blue):])
-	began := time.Now()
-	for _, b := range blue {
-		must(p.T, b.process.Process.Signal(syscall.SIGTERM))
-		defer time.AfterFunc(10*time.Second, b.process.Kill).Stop()
-	}
-	for _, b := range blue {
-		must(p.T, b.process.Wait())
-	}
-	p.Logf("%d replicas stopped in %v", len(blue), time.Since(began).Round(time.Millisecond))
+	p.terminate(blue)
 	p.awaitRing()
 	if p.failed.Load() > failed {
 		p.Errorf("a call failed during the rollout: %s", p.lastFailure())
 	}
+}
+
+// terminate signals replicas at once, and gives them 10 s to exit.
+func (p *platform) terminate(replicas []backend) {
+	began := time.Now()
+	for _, b := range replicas {
+		must(p.T, b.process.Process.Signal(syscall.SIGTERM))
+		defer time.AfterFunc(10*time.Second, b.process.Kill).Stop()
+	}
+	for _, b := range replicas {
+		must(p.T, b.process.Wait())
+	}
+	p.Logf("%d replicas stopped in %v", len(replicas), time.Since(began).Round(time.Millisecond))
 }
 
 // visit reads a key from a client that exits at once, as a script does.

@@ -35,6 +35,9 @@ const (
 var (
 	chargeOrder = entity.Method[int, struct{}]{Kind: "order", Name: "charge"}
 	touchOrder  = entity.Method[struct{}, struct{}]{Kind: "order", Name: "touch"}
+	quoteOrder  = entity.Method[int, struct{}]{Kind: "order", Name: "quote"}
+	settleOrder = entity.Method[int, struct{}]{Kind: "order", Name: "settle"}
+	orderCount  = entity.View[struct{}, int]{Kind: "order", Name: "count"}
 )
 
 type order struct {
@@ -43,7 +46,7 @@ type order struct {
 	Calls   bool // its alarm calls the provider
 }
 
-// orders returns a kind whose messages and alarms call the provider at a URL.
+// orders returns a kind whose handlers call the provider at a URL.
 func orders(provider string) entity.Kind[order] {
 	request := func(ctx context.Context, tx *entity.Tx[order], job string) error {
 		query := url.Values{"job": {job}, "replica": {tx.Node().ID()}}
@@ -66,6 +69,22 @@ func orders(provider string) entity.Kind[order] {
 			tx.State.Updates++
 			return struct{}{}, nil
 		}),
+		entity.Handle(quoteOrder, func(ctx context.Context, tx *entity.Tx[order], n int) (struct{}, error) {
+			tx.State.Updates++
+			return struct{}{}, request(ctx, tx, fmt.Sprint("quote", n))
+		}),
+		entity.Handle(settleOrder, func(ctx context.Context, tx *entity.Tx[order], n int) (struct{}, error) {
+			tx.State.Updates++
+			if err := request(ctx, tx, fmt.Sprint("charge", n)); err != nil {
+				return struct{}{}, err
+			}
+
+			// The reads come last, so they meet a drain that has begun, and a failure repeats the request.
+			_, sameKind := orderCount.Call(ctx, tx.Node(), quoteKey(n), struct{}{})
+			_, otherKind := ledgerRead.Call(ctx, tx.Node(), quoteKey(n), struct{}{})
+			return struct{}{}, errors.Join(sameKind, otherKind)
+		}),
+		entity.HandleView(orderCount, func(_ context.Context, o *order, _ struct{}) (int, error) { return o.Updates, nil }),
 		entity.Alarm(func(o *order) time.Time { return o.Remind }, func(ctx context.Context, tx *entity.Tx[order]) error {
 			tx.State.Remind = time.Time{}
 			if !tx.State.Calls {
@@ -79,6 +98,12 @@ func orders(provider string) entity.Kind[order] {
 // Touch updates an order.
 func (l Ledger) Touch(key string, _ *bool) error {
 	_, err := touchOrder.Call(context.Background(), l.node, key, struct{}{})
+	return err
+}
+
+// Quote updates an order with a call that sends a request to the provider.
+func (l Ledger) Quote(n int, _ *bool) error {
+	_, err := quoteOrder.Call(context.Background(), l.node, quoteKey(n), n)
 	return err
 }
 
@@ -148,6 +173,21 @@ func newShop(t *testing.T, database string, replicaArgs ...string) *shop {
 
 func orderKey(n int) string { return fmt.Sprint("order", n%jobKeys) }
 
+// quoteKey returns one of two keys, so that each takes turns at all three replicas.
+func quoteKey(n int) string { return fmt.Sprint("quoted", n%2) }
+
+// launchSeparated starts three separated replicas, and waits until they have noticed each other.
+func (s *shop) launchSeparated() {
+	s.launch(3)
+	for _, b := range s.backends {
+		s.await("the replicas notice each other", func() bool {
+			var others int
+			must(s.T, b.Call("Ledger.Separated", false, &others))
+			return others == 2
+		})
+	}
+}
+
 // addReminders writes the keys with alarms, and returns reminderLead before those are due.
 func (s *shop) addReminders() {
 	const page = 1000
@@ -181,17 +221,17 @@ func (s *shop) addReminders() {
 }
 
 // addJobs gives each order a backlog, and waits until the provider is busy.
-func (s *shop) addJobs() {
+func (s *shop) addJobs(method entity.Method[int, struct{}]) {
 	var jobs []entity.EnqueueItem[int]
 	for n := range jobKeys * jobsPerKey {
 		jobs = append(jobs, entity.EnqueueItem[int]{Key: orderKey(n), Request: n})
 	}
-	must(s.T, chargeOrder.EnqueueMany(s.Context(), s.store.(entity.Enqueuer), jobs))
+	must(s.T, method.EnqueueMany(s.Context(), s.store.(entity.Enqueuer), jobs))
 	s.await("a job runs", func() bool { return s.provider.chargers() > 0 })
 }
 
 // checkRequests waits until the queue is empty, and checks that the provider has had one request for each job.
-func (s *shop) checkRequests() {
+func (s *shop) checkRequests(jobs int) {
 	began := time.Now()
 	eventually(s.T, 15*time.Minute, func() error {
 		pause(s.Context(), time.Second)
@@ -210,8 +250,8 @@ func (s *shop) checkRequests() {
 			s.Errorf("%s was requested by %q, want one request", job, replicas)
 		}
 	}
-	if got, want := len(s.provider.requests), jobKeys*jobsPerKey+reminders/reminderShare; got != want {
-		s.Errorf("the provider has seen %d jobs, want %d", got, want)
+	if got := len(s.provider.requests); got != jobs {
+		s.Errorf("the provider has seen %d jobs, want %d", got, jobs)
 	}
 	s.Logf("%d requests for %d jobs; the queue was empty after %v", total, len(s.provider.requests), time.Since(began).Round(time.Second))
 }
@@ -222,9 +262,9 @@ func checkRolloutRunsJobsOnce(t *testing.T, database string) {
 	s.launch(3)
 	s.awaitRing()
 	s.addReminders()
-	s.addJobs()
+	s.addJobs(chargeOrder)
 	s.replace()
-	s.checkRequests()
+	s.checkRequests(jobKeys*jobsPerKey + reminders/reminderShare)
 	if n := s.provider.chargers(); n <= 3 {
 		t.Errorf("only %d replicas have run jobs, so the rollout has missed the backlog", n)
 	}
@@ -233,14 +273,7 @@ func checkRolloutRunsJobsOnce(t *testing.T, database string) {
 // checkSeparatedReplicasRunJobsOnce runs backlogs on three separated replicas, all of which also update the keys.
 func checkSeparatedReplicasRunJobsOnce(t *testing.T, database string) {
 	s := newShop(t, database, "-separated")
-	s.launch(3)
-	for _, b := range s.backends {
-		s.await("the replicas notice each other", func() bool {
-			var others int
-			must(t, b.Call("Ledger.Separated", false, &others))
-			return others == 2
-		})
-	}
+	s.launchSeparated()
 	for n := range jobKeys { // a job can lose to the call that creates its key
 		must(t, s.request("Touch", orderKey(n), nil))
 	}
@@ -264,6 +297,35 @@ func checkSeparatedReplicasRunJobsOnce(t *testing.T, database string) {
 			}
 		})
 	}
-	s.addJobs()
-	s.checkRequests()
+	s.addJobs(chargeOrder)
+	s.checkRequests(jobKeys*jobsPerKey + reminders/reminderShare)
+}
+
+// checkStopOfAllRunsHandlersOnce stops and restarts three replicas without a network, whose jobs read other entities.
+// Calls that never overlap go to the replicas in turn.
+func checkStopOfAllRunsHandlersOnce(t *testing.T, database string) {
+	s := newShop(t, database, "-no-network")
+	quotes := 0
+	requestQuotes := func() {
+		for range 30 {
+			must(t, s.request("Quote", quotes, nil))
+			quotes++
+		}
+	}
+
+	s.launchSeparated()
+	s.addJobs(settleOrder)
+	requestQuotes()
+
+	stopping := s.backends
+	s.route(nil)
+	s.terminate(stopping)
+	before := s.provider.chargers()
+
+	s.launchSeparated()
+	requestQuotes()
+	s.checkRequests(jobKeys*jobsPerKey + quotes)
+	if s.provider.chargers() == before {
+		t.Error("no job has run since the restart, so the stop has missed the backlog")
+	}
 }

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
@@ -98,13 +99,21 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 
 // deliveryConfig returns the settings of the host's outbox.
 func (h *Host) deliveryConfig(n *node, o options, alarms *delivery.Schedule) delivery.Config {
+	if !h.firstJob.IsZero() {
+		time.AfterFunc(time.Until(h.firstJob), alarms.Wake)
+	}
 	return delivery.Config{
 		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
 		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
-		MaxAttempts: o.maxAttempts, Paused: func() bool { return h.pause.Paused() || h.standsIn() },
+		MaxAttempts: o.maxAttempts, Paused: h.startsNoJobs,
 		Gate: h.gate, Busy: h.busy,
 	}
+}
+
+func (h *Host) startsNoJobs() bool {
+	unnoticed := !h.firstJob.IsZero() && time.Now().Before(h.firstJob)
+	return h.pause.Paused() || h.standsIn() || unnoticed
 }
 
 // busy serves the parts that are created before the pool.

@@ -27,6 +27,10 @@ import (
 // Stats holds the counts of one host. They also appear in the node's metrics.
 type Stats = membership.EntityStats
 
+// noticeTime is the time within which a replica's heartbeat shows it a newcomer. Until then, the sole host of a
+// kind takes no turns at its keys, and would run jobs beside those of the newcomer. So the newcomer starts none.
+const noticeTime = 6 * time.Second
+
 // A Host runs the entities of one kind that its node owns. Create one with [Start]. It is
 // safe for concurrent use.
 type Host struct {
@@ -43,6 +47,8 @@ type Host struct {
 	closed chan struct{} // closed when the host has released its states
 
 	delivery sync.WaitGroup // done when the host has also returned its rows
+
+	firstJob time.Time // no message or alarm starts earlier; see noticeTime
 
 	// The parts own all state and locks, and are set once, by assemble. docs/internals/architecture.md
 	// describes them.
@@ -113,8 +119,12 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	}
 	log := c.Logger().With("kind", k.Name)
 	n := nodeOf(c)
+	var firstJob time.Time
 	if latest := roster.FromContext(ctx); latest != nil {
 		n.routes.Router(k.Name).FollowRoster(latest)
+		if latest.Load().HasSoleHost(k.Name, c.ID()) {
+			firstJob = time.Now().Add(noticeTime)
+		}
 	}
 	m, err := newMode(ctx, o, n, log)
 	if err != nil {
@@ -124,7 +134,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 		return nil, err
 	}
 
-	h := &Host{kind: k.Name, timeout: o.timeout, cluster: c, log: log, closed: make(chan struct{}), mode: m}
+	h := &Host{kind: k.Name, timeout: o.timeout, cluster: c, log: log, closed: make(chan struct{}), mode: m, firstJob: firstJob}
 	h.life, h.end = context.WithCancel(context.Background())
 	guard := &actor.Guard{Kind: h.kind, Log: c.Kernel().FailureLogger().With("node", c.ID(), "kind", h.kind)}
 	h.pause = &pause.Switch{Log: log, Router: n.routes.Router(h.kind), Records: m.stored().records}

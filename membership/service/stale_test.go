@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -57,6 +58,43 @@ func (s *countedLoads) Fetch(ctx context.Context, kind, key string) (entity.Reco
 		s.loads.Add(1)
 	}
 	return s.Memory.Fetch(ctx, kind, key)
+}
+
+// The first replica takes no turns at a key until its next beat shows it the others.
+func TestReplicasThatHaveJustStartedRunEachJobOnce(t *testing.T) {
+	const keys, jobs = 10, 60
+	for range 10 { // the times of the beats are random
+		inFleet(t, func(f *fleet) {
+			var runs atomic.Int64
+			work := entity.Handle(add("x"), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+				runs.Add(1)
+				*tx.State += n
+				f.pass(time.Second)
+				return 0, nil
+			})
+			start := func() *replica {
+				kind := entity.Kind[int]{Name: "x", Store: f.db, Handlers: []entity.Handler[int]{work}}
+				return f.launch(func(c *service.Config) {
+					c.NoNetwork = true
+					c.Kinds = []service.Kind{service.Host(kind)}
+				})
+			}
+
+			first := start()
+			f.pass(300 * time.Millisecond)
+			start()
+			start()
+			for i := range jobs {
+				f.must(add("x").Enqueue(f.Context(), f.db, fmt.Sprint(i%keys), 1))
+			}
+			f.pass(5 * time.Second)
+			f.must(first.Close()) // the newcomers must take over
+			f.pass(20 * time.Second)
+			if n := runs.Load(); n != jobs {
+				f.Errorf("%d jobs ran %d times", jobs, n)
+			}
+		})
+	}
 }
 
 func TestProcessWithoutKindsSeparatesNoWorker(t *testing.T) {

@@ -29,6 +29,7 @@ type Entry struct {
 
 	NoNetwork bool `json:"no_network,omitempty"` // it joins no ring, and that is not a fault
 	NoHosts   bool `json:"no_hosts,omitempty"`   // it lists no kinds because it has none, not because it starts or drains
+	Sole      bool `json:"sole,omitempty"`       // it has no network, and IsSole held at its last write
 
 	stored json.RawMessage // as it was read, with the fields of later releases
 }
@@ -98,6 +99,30 @@ func (r *Record) CountErasure(kind string) {
 func (r Record) HasNoHosts(id string) bool {
 	i := r.Index(id)
 	return i >= 0 && r.Entries[i].NoHosts
+}
+
+// IsSole reports whether a replica has a kind that no other may host. If it lists none yet, IsSole reports
+// whether no other replica has hosts.
+func (r Record) IsSole(e Entry) bool {
+	unshared := func(kind string) bool {
+		return !slices.ContainsFunc(r.Entries, func(other Entry) bool { return other.ID != e.ID && other.mayHost(kind) })
+	}
+	if len(e.Kinds) == 0 {
+		return !slices.ContainsFunc(r.Entries, func(other Entry) bool { return other.ID != e.ID && other.hasHosts() })
+	}
+	return slices.ContainsFunc(e.Kinds, unshared)
+}
+
+// HasSoleHost reports whether a replica other than self may be running the jobs of a kind without taking turns.
+func (r Record) HasSoleHost(kind, self string) bool {
+	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.ID != self && e.Sole && e.mayHost(kind) })
+}
+
+func (e Entry) hasHosts() bool { return e.Addr != "" && !e.NoHosts }
+
+// mayHost is true for every kind while the replica starts or drains.
+func (e Entry) mayHost(kind string) bool {
+	return e.hasHosts() && (len(e.Kinds) == 0 || slices.Contains(e.Kinds, kind))
 }
 
 // Index returns the position of an ID, or -1.

@@ -27,7 +27,8 @@ type Config struct {
 	// MaxAttempts is that of entity.Kind. It applies only to the deliveries to the host's own kind.
 	MaxAttempts int
 
-	// Paused reports whether an operator has paused those deliveries, or the host only stands in during a drain.
+	// Paused reports whether an operator has paused those deliveries, the host only stands in during a drain, or
+	// a separated replica has yet to notice it.
 	Paused func() bool
 
 	// Gate is that of the host.
