@@ -121,11 +121,14 @@ func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context
 			giveUp(context.DeadlineExceeded)
 			return
 		}
+
+		states := stats.Active + stats.Dormant + stats.Moving
+		normal := awaitsHandlers || states+stats.Messages == 0
 		level := slog.LevelWarn
-		if awaitsHandlers && time.Now().Before(halfTime) { // a long handler is normal
+		if normal && time.Now().Before(halfTime) {
 			level = slog.LevelInfo
 		}
-		s.log.Log(ctx, level, "still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
+		s.log.Log(ctx, level, "still draining", "kind", stats.Kind, "states", states,
 			"messages", stats.Messages, "other_hosts", others, "remaining", time.Until(deadline).Round(time.Second))
 	}
 }
