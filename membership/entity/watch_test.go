@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -55,6 +57,143 @@ func TestWatchedKeysAreBounded(t *testing.T) {
 		}
 		if !errors.Is(last, transport.ErrOverload) {
 			t.Errorf("got error %v, want ErrOverload", last)
+		}
+	})
+}
+
+// follow watches a key from n1 until ctx is done, and returns the latest reply, which is -1 before the first.
+func (b *bank) follow(ctx context.Context, v entity.View[struct{}, int], key string) *atomic.Int64 {
+	latest := new(atomic.Int64)
+	latest.Store(-1)
+	watch := v.Watch(ctx, b.Node("n1"), key, struct{}{})
+	go func() {
+		for n, err := range watch {
+			if err != nil && ctx.Err() == nil {
+				b.t.Errorf("the watch of %s has failed: %v", key, err)
+			}
+			latest.Store(int64(n))
+		}
+	}()
+	return latest
+}
+
+func TestWatchOutlastsLongJobs(t *testing.T) {
+	const job = 4 * time.Minute
+	withBanks(t, 2, entity.Kind[account]{Timeout: job + time.Second}, func(t *testing.T, b *bank) {
+		key := b.keyOf("n2")
+		before := b.follow(t.Context(), balance, key)
+		elapse(time.Second)
+		b.onDeposit.Store(new(journal).hook(job, nil))
+		testenv.Must(b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 4 {
+				deposit.Send(tx, key, 1)
+			}
+			return nil, nil
+		}))
+		elapse(time.Second)
+		during := b.follow(t.Context(), balance, key)
+
+		elapse(4*job + time.Minute)
+		if before.Load() != 4 || during.Load() != 4 {
+			t.Errorf("the watches show %d and %d, want 4", before.Load(), during.Load())
+		}
+	})
+}
+
+func TestWatchEndsWithoutAReply(t *testing.T) {
+	hung := entity.View[struct{}, int]{Kind: "account", Name: "hung"}
+	k := entity.Kind[account]{Handlers: []entity.Handler[account]{
+		entity.HandleView(hung, func(ctx context.Context, _ *account, _ struct{}) (int, error) {
+			<-ctx.Done()
+			elapse(time.Second)
+			return 0, nil
+		}),
+	}}
+	limits := map[entity.View[struct{}, int]]time.Duration{
+		hung:                            3 * time.Minute,
+		{Kind: "unhosted", Name: "any"}: 90 * time.Second,
+	}
+	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+		for view, limit := range limits {
+			began := time.Now()
+			var last error
+			for _, err := range view.Watch(b.within(time.Hour), b.Node("n1"), "k", struct{}{}) {
+				last = err
+			}
+			if took := time.Since(began); took > limit || !errors.Is(last, transport.ErrTimeout) {
+				t.Errorf("the watch of %v ended after %v with %v, want a timeout within %v", view, took, last, limit)
+			}
+		}
+		elapse(time.Minute)
+	})
+}
+
+func TestWatchFollowsSeparatedReplicas(t *testing.T) {
+	for _, noticed := range []bool{true, false} {
+		t.Run(fmt.Sprint("noticed=", noticed), func(t *testing.T) {
+			withSeparated(t, func(t *testing.T, b *bank) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if !noticed {
+					b.Node("n1").ReportRegistry(nil, nil)
+				}
+				latest := b.follow(ctx, balance, "k")
+				for i := range int64(20) {
+					elapse(130 * time.Millisecond) // shifts the update against the checks
+					testenv.Must(deposit.Call(ctx, b.Node("n2"), "k", 1))
+					elapse(1100 * time.Millisecond)
+					if got := latest.Load(); got != i+1 {
+						t.Fatalf("the watch shows %d, want %d", got, i+1)
+					}
+				}
+				if n := b.hosts["n1"].Stats().Conflicts; n != 0 {
+					t.Errorf("got %d conflicts at a replica that only reads, want 0", n)
+				}
+			})
+		})
+	}
+}
+
+func TestIdleWatchesOfASeparatedReplicaOnlyCheckVersions(t *testing.T) {
+	const keys, watchesPerKey, seconds = 20, 3, 10
+	var views atomic.Int64
+	counted := entity.View[struct{}, int]{Kind: "account", Name: "counted"}
+	k := entity.Kind[account]{Handlers: []entity.Handler[account]{
+		entity.HandleView(counted, func(context.Context, *account, struct{}) (int, error) {
+			views.Add(1)
+			return 0, nil
+		}),
+	}}
+	withSeparatedKind(t, k, func(t *testing.T, b *bank) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for i := range keys * watchesPerKey {
+			b.follow(ctx, counted, strconv.Itoa(i%keys))
+			elapse(37 * time.Millisecond)
+		}
+
+		var reads, batches, lastRead atomic.Int64
+		b.store.before(opFetch, func(_ context.Context, op storeOp) error {
+			if op.kinds[0] == counted.Kind {
+				reads.Add(1)
+				if now := time.Now().UnixNano(); lastRead.Swap(now) != now {
+					batches.Add(1)
+				}
+			}
+			return nil
+		})
+		views.Store(0)
+		elapse(seconds * time.Second)
+		if views.Load() != 0 || reads.Load() != keys*seconds || batches.Load() != seconds {
+			t.Errorf("got %d views, and %d reads in %d batches, want 0, and %d in %d", views.Load(), reads.Load(), batches.Load(), keys*seconds, seconds)
+		}
+
+		cancel()
+		elapse(time.Minute)
+		reads.Store(0)
+		elapse(time.Minute)
+		if n := reads.Load(); n != 0 {
+			t.Errorf("got %d reads after the watches had ended, want 0", n)
 		}
 	})
 }

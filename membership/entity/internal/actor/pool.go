@@ -68,6 +68,7 @@ type Pool struct {
 	life         context.Context
 	started      time.Time
 	waiters      waiters
+	follower     follower
 	badStates    badStates
 	badDocuments badStates
 
@@ -108,6 +109,7 @@ func NewPool(life context.Context, config Config) *Pool {
 		durable:      config.Mode.Durable(),
 		life:         life,
 		started:      time.Now(),
+		follower:     follower{life: life, mode: config.Mode},
 		workers:      genserver.NewWorkers(),
 		activations:  make(map[string]*Activation),
 		drainCutoffs: make(map[*time.Time]bool),

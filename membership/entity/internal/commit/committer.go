@@ -27,12 +27,15 @@ type Mode interface {
 	// Shared reports whether separated replicas can write the host's keys at any time.
 	Shared() bool
 
+	// MayBeShared is like Shared, and also expects a separated replica that the host has yet to notice.
+	MayBeShared() bool
+
 	// Doubt records that the store may differ from any state that the host has loaded; see [Committer.Doubted].
 	Doubt()
 }
 
 // A Committer loads and commits the state of one activation. Only the entity's goroutine may call
-// it, except for State, Meta, Revoke and Abort.
+// it, except for CheckVersion, State, Meta, Revoke and Abort.
 type Committer interface {
 	// Admit returns an error if the invocation of a method, a view or an alarm may not run now. It also
 	// returns the time that the reply will probably be held.
@@ -45,6 +48,10 @@ type Committer interface {
 	// Doubted reports whether the host has found a reason to doubt the state since it was read. The next
 	// handler then needs the [Latest] one.
 	Doubted() bool
+
+	// CheckVersion reads the stored version. If another process has written the key, it invalidates the
+	// activation, whose state is then doubted. A read that fails changes nothing.
+	CheckVersion(ctx context.Context)
 
 	// Schedule sets the alarms of the committed state, if they differ from the stored ones, as after a change to
 	// the program. No commit may be in flight.

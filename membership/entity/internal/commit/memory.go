@@ -33,6 +33,9 @@ func (m *InMemory) Durable() bool { return false }
 // Shared implements [Mode].
 func (m *InMemory) Shared() bool { return false }
 
+// MayBeShared implements [Mode].
+func (m *InMemory) MayBeShared() bool { return false }
+
 // Doubt implements [Mode].
 func (m *InMemory) Doubt() {}
 
@@ -74,6 +77,8 @@ func (c *memoryCommitter) Load(_ context.Context, _ Freshness, stale bool) (Snap
 }
 
 func (c *memoryCommitter) Doubted() bool { return false }
+
+func (c *memoryCommitter) CheckVersion(context.Context) {}
 
 func (c *memoryCommitter) Schedule(_ context.Context, s Snapshot) error {
 	c.mu.Lock()

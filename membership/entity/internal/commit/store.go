@@ -64,6 +64,10 @@ type Writers interface {
 	// Separated reports whether a separated replica may be serving the same keys.
 	Separated() bool
 
+	// LoneReplica reports whether the node is a replica without peers, as every replica without a network is.
+	// The next replica may then be separated from it, and write for some seconds before Separated shows that.
+	LoneReplica() bool
+
 	// ForeignWrites returns a number that changes after such processes may have written any key.
 	ForeignWrites() uint64
 }
@@ -85,6 +89,9 @@ func (m *InStore) Durable() bool { return true }
 
 // Shared implements [Mode].
 func (m *InStore) Shared() bool { return m.Writers.Separated() }
+
+// MayBeShared implements [Mode].
+func (m *InStore) MayBeShared() bool { return m.Shared() || m.Writers.LoneReplica() }
 
 // Doubt implements [Mode].
 func (m *InStore) Doubt() { m.doubts.Add(1) }
@@ -120,7 +127,7 @@ type storeCommitter struct {
 
 	// These fields describe the stored record. They belong to flush while it runs, and otherwise to
 	// the entity's goroutine.
-	version uint64
+	version atomic.Uint64 // CheckVersion reads it at any time
 	alarm   store.AlarmTime
 	checked time.Time // when version was last known to be current
 
@@ -131,6 +138,9 @@ type storeCommitter struct {
 
 	// doubts is the result of countDoubts before the state was read.
 	doubts uint64
+
+	// outdated reports that CheckVersion has found another version since the state was read.
+	outdated atomic.Bool
 
 	// previous is the record that the key's last activation has left, until the first Load. It may be nil.
 	previous *dormantRecord
@@ -180,18 +190,19 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 		r = previous.Record
 	case stale || need >= Confirmed || !c.isUsable(need):
 		doubts := c.mode.countDoubts()
+		c.outdated.Store(false)
 		var err error
 		r, err = c.fetch(ctx)
 		if err != nil {
 			return Snapshot{}, false, err
 		}
 		c.doubts = doubts
-		if need == Confirmed && !stale && c.isUsable(need) && r.Version == c.version {
+		if need == Confirmed && !stale && c.isUsable(need) && r.Version == c.version.Load() {
 			return Snapshot{}, false, nil
 		}
 	case need == Recent && time.Since(c.checked) >= CacheAge:
 		r = c.refresh(ctx)
-		if r.Version <= c.version {
+		if r.Version <= c.version.Load() {
 			return Snapshot{}, false, nil
 		}
 	default:
@@ -204,7 +215,26 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 	return s, err == nil, err
 }
 
-func (c *storeCommitter) Doubted() bool { return c.doubts != c.mode.countDoubts() }
+func (c *storeCommitter) Doubted() bool {
+	return c.outdated.Load() || c.doubts != c.mode.countDoubts()
+}
+
+func (c *storeCommitter) CheckVersion(ctx context.Context) {
+	if c.mode.Client.Outcomes.Down() { // the host's probes find out when it is back
+		return
+	}
+	known := c.version.Load()
+	stored, err := c.mode.Client.ReadVersion(ctx, c.key)
+	if err != nil || stored == known {
+		return
+	}
+	// The version may be that of the activation's own commit. If it is not, that commit has a conflict.
+	if c.isUpdating() || stored == c.version.Load() {
+		return
+	}
+	c.outdated.Store(true)
+	c.activation.Invalidated()
+}
 
 // forget drops the knowledge of an earlier generation, in which the host may have used another database.
 func (c *storeCommitter) forget(generation uint64) {
@@ -274,11 +304,11 @@ func (c *storeCommitter) refreshed(r store.Record) store.Record {
 
 // adopt makes r the basis of further commits. No commit may be in flight.
 func (c *storeCommitter) adopt(r store.Record, guessed bool) (Snapshot, error) {
-	if r.Version != c.version {
+	if r.Version != c.version.Load() {
 		c.activation.Invalidated()
 	}
 	meta, err := dedup.ParseMeta(r.Meta)
-	c.version = r.Version
+	c.version.Store(r.Version)
 	c.alarm = meta.Alarm
 	c.checked = time.Now()
 	c.mu.Lock()
@@ -401,7 +431,7 @@ func (c *storeCommitter) Remember(state []byte) {
 		c.rememberFinished()
 	}
 	// Only a method can use the record. Nothing is kept of a deleted key.
-	if c.mode.StoreID == "" || len(state) == 0 || len(state) > maxDormantRecordBytes {
+	if c.mode.StoreID == "" || len(state) == 0 || len(state) > maxDormantRecordBytes || c.outdated.Load() {
 		return
 	}
 	epoch := c.mode.Epoch()
@@ -414,7 +444,7 @@ func (c *storeCommitter) Remember(state []byte) {
 	if err != nil {
 		return
 	}
-	record := store.Record{State: bytes.Clone(state), Meta: meta, Version: c.version}
+	record := store.Record{State: bytes.Clone(state), Meta: meta, Version: c.version.Load()}
 	c.mode.dormant.add(&dormantRecord{
 		Record: record, key: c.key, stopped: time.Now(),
 		epoch: epoch, generation: c.generation, doubts: c.doubts,

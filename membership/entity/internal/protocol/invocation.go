@@ -86,7 +86,7 @@ func (inv *Invocation) Normalize() {
 
 const (
 	// PollTime is the longest time that a poll waits. It bounds the staleness of a watch while
-	// another host writes the key.
+	// another host writes the key, unless that is a separated replica, whose writes are found sooner.
 	PollTime = 30 * time.Second
 
 	// StateHashLen is the length of the hash that precedes the result of a poll.

@@ -97,9 +97,7 @@ func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yi
 	var backoff flow.Backoff
 	polling := ctx // the first call returns at once, and so is an ordinary one
 	for {
-		poll, cancel := context.WithTimeout(polling, protocol.InvokeTimeout+protocol.PollTime)
-		reply, err := t.Invoke(poll, key, inv, Idempotent)
-		cancel()
+		reply, err := t.poll(polling, key, inv)
 		switch {
 		case errors.Is(err, transport.ErrOverload) && !errors.Is(err, protocol.ErrFull):
 			backoff.Wait(ctx, time.Second, nil)
@@ -119,6 +117,28 @@ func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yi
 			if !yield(decodeResult[Rep](t, key, result)) {
 				return
 			}
+		}
+	}
+}
+
+// poll makes one call of a watch.
+//
+// A call waits for the key's running handler, and for at most one more slow message. Its timeout does not show
+// whether it was still waiting, so it is repeated for the time that those two may take, while the key has an owner.
+func (t *Target) poll(ctx context.Context, key string, inv protocol.Invocation) (protocol.Result, error) {
+	began := time.Now()
+	for {
+		limited, cancel := context.WithTimeout(ctx, protocol.InvokeTimeout+protocol.PollTime)
+		reply, err := t.Invoke(limited, key, inv, Idempotent)
+		cancel()
+		if !errors.Is(err, transport.ErrTimeout) || ctx.Err() != nil {
+			return reply, err
+		}
+
+		p := t.router.Placement()
+		mayBeBusy := p.Owner(key) != "" && time.Since(began)/2 <= p.DeliveryTimeout()
+		if !mayBeBusy {
+			return nil, err
 		}
 	}
 }
