@@ -20,6 +20,7 @@ import (
 const (
 	opAppend = "append" // Update: appends the operation's ID
 	opRead   = "read"   // Read
+	opGet    = "get"    // Kind.Get, which the history records as opRead
 	opRefuse = "refuse" // Update: appends, and then fails, which must undo the change
 	opDelete = "delete" // Update: calls Delete
 	opFence  = "fence"  // Update: calls Fence

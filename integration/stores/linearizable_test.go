@@ -59,7 +59,7 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 	// Per seed: the planned kills and partitions, and about a sixth of the other averages.
 	minimums := map[string]int{
 		"answered-append": 200, "answered-read": 150, "answered-refuse": 80, "answered-fence": 30, "answered-delete": 40,
-		"kills": 2, "partitions": 3, "conflicts": 30,
+		"answered-get": 150, "kills": 2, "partitions": 3, "conflicts": 30,
 		"lost-commit-replies": 10, "lost-requests": 5, "late-commits": 3, "failed-loads": 5,
 	}
 	if methods { // their callers see no conflicts

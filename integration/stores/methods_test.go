@@ -51,7 +51,7 @@ var (
 	forward = entity.Method[transfer, struct{}]{Kind: kindName, Name: "forward"}
 	credit  = entity.Method[transfer, struct{}]{Kind: kindName, Name: "credit"}
 
-	methodMix = []string{opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opDelete, opTransfer, opTransfer}
+	methodMix = withGets(opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opDelete, opTransfer, opTransfer)
 )
 
 func (w *workload) handlers() []entity.Handler[account] {
@@ -127,6 +127,9 @@ func methodOutcome(err error) (o outcome, name string) {
 
 // callMethod runs and records one operation on a list.
 func (w *workload) callMethod(ctx context.Context, node *membership.Cluster, key, event string) outcome {
+	if event == opGet {
+		return recordGet(ctx, w, node, key, func(a account) string { return a.List })
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	call := change.Call

@@ -141,7 +141,7 @@ func (p *processRun) progress() {
 	p.Helper()
 	before := p.w.counts.snapshot()
 	eventually(p.T, 3*time.Minute, func() error {
-		for _, name := range []string{"answered-append", "answered-read", "answered-transfer"} {
+		for _, name := range []string{"answered-append", "answered-read", "answered-get", "answered-transfer"} {
 			if now := p.w.counts.snapshot(); now[name] < before[name]+20 {
 				return fmt.Errorf("too few operations: %s went from %d to %d", name, before[name], now[name])
 			}

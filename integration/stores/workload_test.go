@@ -136,16 +136,24 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 	if err != nil {
 		return nil, err
 	}
+	events := mix
+	if w.methods {
+		events = methodMix
+	}
 	for range clientsPerHost {
 		r := random()
 		w.running.Go(func() {
 			for pause(life, time.Duration(r.IntN(200))*time.Millisecond) && !w.finished.Load() {
-				if key := fmt.Sprint(r.IntN(keys)); !w.methods {
-					w.call(life, host.Client(), key, mix[r.IntN(len(mix))])
-				} else if event := methodMix[r.IntN(len(methodMix))]; event != opTransfer {
-					w.callMethod(life, node, key, event)
-				} else {
+				key := fmt.Sprint(r.IntN(keys))
+				switch event := events[r.IntN(len(events))]; {
+				case event == opTransfer:
 					w.transfer(life, node, r)
+				case w.methods:
+					w.callMethod(life, node, key, event)
+				case event == opGet:
+					recordGet(life, w, node, key, func(list string) string { return list })
+				default:
+					w.call(life, host.Client(), key, event)
 				}
 			}
 		})
@@ -172,7 +180,19 @@ func (w *workload) onlyNative() bool {
 	return fakeClock && w.seed%2 == 0
 }
 
-var mix = []string{opAppend, opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opFence, opDelete}
+var mix = withGets(opAppend, opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opFence, opDelete)
+
+// withGets returns a mix with the same proportions, in which half of the reads are opGet.
+func withGets(events ...string) (mix []string) {
+	for _, event := range events {
+		if event == opRead {
+			mix = append(mix, opRead, opGet)
+		} else {
+			mix = append(mix, event, event)
+		}
+	}
+	return mix
+}
 
 func (w *workload) init(_ context.Context, e *entity.Entity[string]) error {
 	for _, event := range []string{opAppend, opRead, opRefuse, opDelete, opFence} {
@@ -220,6 +240,22 @@ func (w *workload) call(ctx context.Context, c *entity.Client, key, event string
 		o, name = noEffect, "not-executed"
 	}
 	w.history.end(id, o, r)
+	w.counts.add(name, 1)
+	w.counts.add("operations", 1)
+	return o
+}
+
+// recordGet runs and records one opGet of a kind whose state has the type S.
+func recordGet[S any](ctx context.Context, w *workload, node *membership.Cluster, key string, listOf func(S) string) outcome {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	id := w.history.begin(key, opRead)
+	state, err := entity.Kind[S]{Name: kindName}.Get(ctx, node, key)
+	o, name := answered, "answered-"+opGet
+	if err != nil {
+		o, name = noEffect, "not-executed"
+	}
+	w.history.end(id, o, reply{List: listOf(state)})
 	w.counts.add(name, 1)
 	w.counts.add("operations", 1)
 	return o

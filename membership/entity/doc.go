@@ -57,7 +57,8 @@
 // A [Method] is a transaction on one key. Its handler may run more than once, but at most one
 // run commits: the state, the reply, the time of the next [Alarm] and the messages of
 // [Method.Send] commit together. A [View] reads the state, once or with [View.Watch].
-// [Kind.Scan] lists all states. An [Admin] inspects entities without knowing their types.
+// [Kind.Get] reads a state without waiting for its entity, and [Kind.Scan] lists all states.
+// An [Admin] inspects entities without knowing their types.
 //
 // # Store mode
 //

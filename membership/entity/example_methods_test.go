@@ -347,6 +347,65 @@ func ExampleTx_Continue() {
 	// Output: 100 <nil>
 }
 
+// A status page reads the progress of a job while a step is running. A view would wait for that step.
+func ExampleKind_Get() {
+	type Report struct{ Done, Pages int }
+	begin := entity.Method[int, struct{}]{Kind: "report", Name: "begin"}
+	render := entity.Method[int, struct{}]{Kind: "report", Name: "render"}
+	slowPageBegan, slowPageEnds := make(chan struct{}, 1), make(chan struct{})
+	reports := entity.Kind[Report]{Name: "report", Handlers: []entity.Handler[Report]{
+		entity.Handle(begin, func(_ context.Context, tx *entity.Tx[Report], pages int) (struct{}, error) {
+			tx.State.Pages = pages
+			render.Send(tx, tx.Key(), 1)
+			return struct{}{}, nil
+		}),
+		entity.Handle(render, func(_ context.Context, tx *entity.Tx[Report], page int) (struct{}, error) {
+			tx.State.Done = page // readers see this once the handler has returned
+			if page == 3 {
+				slowPageBegan <- struct{}{}
+				<-slowPageEnds
+			}
+			if page < tx.State.Pages {
+				render.Send(tx, tx.Key(), page+1)
+			}
+			return struct{}{}, nil
+		}),
+	}}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	store := service.NewStore(func(context.Context) (entity.Store, error) {
+		return storetest.NewMemory(), nil // a real service uses pgstore, mysqlstore or sqlitestore
+	})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(reports, store)},
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer app.Close()
+	defer close(slowPageEnds)
+
+	if _, err := begin.Call(ctx, app.Node(), "sales", 4); err != nil {
+		log.Fatal(err)
+	}
+	<-slowPageBegan
+	report, err := reports.Get(ctx, app.Node(), "sales")
+	fmt.Println(report.Done, "of", report.Pages, err)
+
+	// Another process needs only the database, and the kind's name and type.
+	db, err := store.Open(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	report, err = entity.Kind[Report]{Name: "report", Store: db}.Get(ctx, nil, "sales")
+	fmt.Println(report.Done, "of", report.Pages, err)
+	// Output:
+	// 2 of 4 <nil>
+	// 2 of 4 <nil>
+}
+
 // A scan lists the states without activating their entities.
 func ExampleKind_Scan() {
 	score := entity.Method[int, struct{}]{Kind: "game", Name: "score"}

@@ -103,7 +103,8 @@ type View[Req, Rep any] struct {
 
 // Call runs the view on the entity of key, from any member or handler. The view observes every
 // call that was acknowledged before, and only states that are committed. Call repeats the call
-// after failures, within the same limits as [Method.Call].
+// after failures, within the same limits as [Method.Call]. It waits for the key's running handler,
+// whereas [Kind.Get] does not.
 func (v View[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key string, req Req) (Rep, error) {
 	return route.Call[Req, Rep](ctx, nodeOf(node).routes.View(v.Kind, v.Name), key, req)
 }
@@ -111,11 +112,15 @@ func (v View[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key 
 // Watch yields the view's reply for the entity of key, and then each different one. It shows
 // only committed states, and may skip some. A watch survives moves and crashes, and keeps its
 // entity active. The view runs after each change to the state, and at least every 30 seconds.
+// Among replicas that cannot reach each other, it shows another's update within 2 seconds.
+//
+// The view waits for the key's running handler, so a page that shows a long job should begin with
+// [Kind.Get]. The watch waits for at least twice Kind.Timeout, and at least two minutes.
 //
 // An error of the view's handler is yielded like a reply, and the watch continues. Any other
 // error is the last value: ctx is done, the request is invalid, the key has Kind.MaxQueue
-// watches, or it has been unreachable for a minute. A host also refuses to watch more keys than the
-// greater of Kind.MaxQueue and Kind.MaxActive.
+// watches, that wait has ended, or the key has had no host or no working store for a minute. A host
+// also refuses to watch more keys than the greater of Kind.MaxQueue and Kind.MaxActive.
 func (v View[Req, Rep]) Watch(ctx context.Context, node *membership.Cluster, key string, req Req) iter.Seq2[Rep, error] {
 	return func(yield func(Rep, error) bool) {
 		route.Watch(ctx, nodeOf(node).routes.View(v.Kind, v.Name), key, req, yield)

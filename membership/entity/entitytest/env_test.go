@@ -230,6 +230,20 @@ func TestScanListsSeededStates(t *testing.T) {
 	})
 }
 
+func TestGetReadsTheStoreOfTheEnv(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := entitytest.Start(t, accounts)
+		entitytest.Seed(env, accounts, "a", Account{Plan: "pro"})
+		for _, store := range []entity.Store{nil, env.Store(), storetest.NewMemory()} {
+			kind := accounts
+			kind.Store = store
+			if got, err := kind.Get(t.Context(), env.Node(), "a"); got.Plan != "pro" || err != nil {
+				t.Errorf("with a Store of type %T, got %+v, %v, want the seeded state", store, got, err)
+			}
+		}
+	})
+}
+
 func TestWatchOutlastsAdvance(t *testing.T) {
 	eachConfig(t, func(t *testing.T, c entitytest.Config) {
 		env := c.Start(t, accounts, inboxes)

@@ -43,9 +43,16 @@ func (g *Gateway) Add(h *Host) (remove func()) {
 	}
 }
 
+// Host returns the node's host of a kind, or nil.
+func (g *Gateway) Host(kind string) *Host {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.hosts[kind]
+}
+
 // InTestKit reports whether the node has a host of a kind that package entitytest has started.
 func (g *Gateway) InTestKit(kind string) bool {
-	h := g.localHosts()[kind]
+	h := g.Host(kind)
 	return h != nil && h.InTestKit
 }
 
@@ -120,7 +127,7 @@ func (g *Gateway) handle(s *genserver.Server, event string, forward forwarder, l
 }
 
 func (g *Gateway) serveLocal(ctx context.Context, q Request, local hostHandler) (Reply, error) {
-	h := g.localHosts()[q.Kind]
+	h := g.Host(q.Kind)
 	if h == nil {
 		return Reply{}, protocol.ErrNotHosted
 	}

@@ -76,6 +76,9 @@ type States interface {
 	// committed returns the record of a key for which the table holds the given state. In memory mode it has
 	// only the state.
 	committed(ctx context.Context, key, held string) (store.Record, error)
+
+	// get returns the committed state of any key, or errAskOwner. If remote is set, another host owns the key.
+	get(ctx context.Context, key string, remote bool) ([]byte, error)
 }
 
 // InMemory reads the states of a host in memory mode.
@@ -84,6 +87,8 @@ type InMemory struct{}
 func (InMemory) committed(_ context.Context, _, held string) (store.Record, error) {
 	return store.Record{State: []byte(held)}, nil
 }
+
+func (InMemory) get(context.Context, string, bool) ([]byte, error) { return nil, errAskOwner }
 
 // InStore reads the states of a host in store mode.
 type InStore struct {
@@ -103,6 +108,19 @@ func (s InStore) committed(ctx context.Context, key, _ string) (store.Record, er
 		return store.Record{}, protocol.ErrRetry
 	}
 	return r, err
+}
+
+func (s InStore) get(ctx context.Context, key string, remote bool) ([]byte, error) {
+	failing := s.Store.Outcomes.Doubted() || s.Store.Fence.Err() != nil
+	if failing && remote { // the owner's connection may work
+		return nil, errAskOwner
+	}
+	complete := s.Table.Rollout().Complete // before the read, as in committed
+	r, err := s.Store.Read(ctx, key)
+	if err == nil && r.Version == 0 && !complete {
+		return nil, errAskOwner
+	}
+	return r.State, err
 }
 
 func (h *Host) handleGet(ctx context.Context, q Request) (Reply, error) {
