@@ -60,6 +60,9 @@ func (s *schedule) load(c caller, callers int, seed uint64) (stop func()) {
 		if !byInit && r.IntN(4) == 0 {
 			s.read(c, randomKey())
 		}
+		if !byInit && n%4 == 0 {
+			s.get(c, key)
+		}
 	})
 }
 
@@ -124,6 +127,19 @@ func (s *schedule) read(c caller, key string) int {
 	return n
 }
 
+// get is like read for Kind.Get.
+func (s *schedule) get(c caller, key string) int {
+	ctx, cancel := context.WithTimeout(s.t.Context(), scheduleTimeout)
+	defer cancel()
+	floor := s.acknowledged(key)
+	st, err := entity.Kind[scheduleState]{Name: readCounter.Kind}.Get(ctx, c.node, key)
+	if err != nil || st.Counter.N < floor {
+		s.errorf("Get of key %s = %d, %v, want at least %d", key, st.Counter.N, err, floor)
+	}
+	s.count("gets")
+	return st.Counter.N
+}
+
 // deletedPrefix begins the keys of deleteKeys, which have no other caller.
 const deletedPrefix = "deleted"
 
@@ -169,6 +185,9 @@ func (s *schedule) createAndDelete(c caller, key string, r *rand.Rand) bool {
 	}
 	if time.Now().Before(earliestAlarm) {
 		s.expect(create.alarmMessage(), expectation{key: heir, outcome: failed, message: true})
+	}
+	if n := s.get(c, key); n != 0 {
+		s.errorf("Get of the deleted key %s = %d, want 0", key, n)
 	}
 	if n := s.read(c, key); n != 0 {
 		s.errorf("view of the deleted key %s = %d, want 0", key, n)
