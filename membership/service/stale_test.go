@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -58,6 +59,54 @@ func (s *countedLoads) Fetch(ctx context.Context, kind, key string) (entity.Reco
 		s.loads.Add(1)
 	}
 	return s.Memory.Fetch(ctx, kind, key)
+}
+
+func TestSeparatedReplicaRunsAViewOnce(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		var runs atomic.Int64
+		view := entity.View[struct{}, int]{Kind: "x", Name: "read"}
+		kind := storedCounter("x", &dbConn{Memory: f.db})
+		kind.Handlers = append(kind.Handlers, entity.HandleView(view, func(_ context.Context, n *int, _ struct{}) (int, error) {
+			runs.Add(1)
+			return *n, nil
+		}))
+		f.change = func(c *service.Config) {
+			c.NoNetwork = true
+			c.Kinds = []service.Kind{service.Host(kind)}
+		}
+		f.start(2)
+		f.pass(10 * time.Second)
+		read := func(want int) {
+			if got, err := view.Call(f.Context(), f.live[1].Node(), "k", struct{}{}); got != want || err != nil {
+				f.Errorf("the view = %d, %v, want %d", got, err, want)
+			}
+		}
+
+		const updates = 10
+		for range updates {
+			n, err := add("x").Call(f.Context(), f.live[0].Node(), "k", 1)
+			f.must(err)
+			read(n)
+		}
+		if n := runs.Load(); n != updates {
+			f.Errorf("%d views ran %d times", updates, n)
+		}
+
+		// With a statement each, these views would take a second.
+		began := time.Now()
+		var readers sync.WaitGroup
+		for range 50 {
+			readers.Go(func() {
+				for range 10 {
+					read(updates)
+				}
+			})
+		}
+		readers.Wait()
+		if took := time.Since(began); took > 200*time.Millisecond {
+			f.Errorf("500 views of a hot key took %v, want them to share their statements", took)
+		}
+	})
 }
 
 // The first replica takes no turns at a key until its next beat shows it the others.

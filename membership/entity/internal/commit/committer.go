@@ -57,6 +57,9 @@ type Committer interface {
 	// the program. No commit may be in flight.
 	Schedule(ctx context.Context, s Snapshot) error
 
+	// Idle reports whether no reply is waiting for a commit.
+	Idle() bool
+
 	// RepairDocument is like Schedule for s.Document. After ErrDocument, the loaded state is still usable.
 	RepairDocument(ctx context.Context, s Snapshot) error
 

@@ -209,3 +209,5 @@ func (c *memoryCommitter) Abort(inv protocol.Invocation, failure protocol.Result
 	}
 	return true
 }
+
+func (c *memoryCommitter) Idle() bool { return true }

@@ -457,6 +457,12 @@ func (c *storeCommitter) isFlushing() bool {
 	return c.flushing
 }
 
+func (c *storeCommitter) Idle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held == 0
+}
+
 func (c *storeCommitter) isUpdating() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
