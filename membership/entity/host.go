@@ -136,7 +136,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 
 	h := &Host{kind: k.Name, timeout: o.timeout, cluster: c, log: log, closed: make(chan struct{}), mode: m, firstJob: firstJob}
 	h.life, h.end = context.WithCancel(context.Background())
-	guard := &actor.Guard{Kind: h.kind, Log: c.Kernel().FailureLogger().With("node", c.ID(), "kind", h.kind)}
+	guard := &actor.Guard{Kind: h.kind, Log: log, PanicLog: c.Kernel().FailureLogger().With("node", c.ID(), "kind", h.kind)}
 	h.pause = &pause.Switch{Log: log, Router: n.routes.Router(h.kind), Records: m.stored().records}
 	h.pause.Replica = h.pause.Records != nil && c.State().Registered
 	h.assemble(n, o, wrap(newProgram(k, o, h, guard)), guard)

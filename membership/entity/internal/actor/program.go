@@ -45,8 +45,9 @@ type Instance interface {
 
 // A Guard contains the panics of a kind's user code. It is safe for concurrent use.
 type Guard struct {
-	Kind string
-	Log  *slog.Logger
+	Kind     string
+	Log      *slog.Logger // for the other faults of user code
+	PanicLog *slog.Logger // limits repeats, and writes even if the node has no Logger
 
 	crashes atomic.Uint64
 }
@@ -56,7 +57,7 @@ func (g *Guard) Do(key string, fn func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			crash := &genserver.CrashError{Server: protocol.EntityServer(g.Kind, key, ""), Value: v, Stack: debug.Stack()}
-			g.Log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
+			g.PanicLog.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
 			g.countCrash()
 			err = crash
 		}
