@@ -3,7 +3,9 @@ package hashring_test
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
@@ -135,5 +137,151 @@ func TestLongWalkTakesLittleMemory(t *testing.T) {
 	// The bitset takes 128 bytes; the rest allows for allocations by the runtime.
 	if got := testenv.Allocated(func() { r.AppendOwners(dst, "key", 20) }); got > 1<<16 {
 		t.Errorf("20 owners of 1000 allocate %d bytes", got)
+	}
+}
+
+// With two-bit positions, the points are too clustered for the counting sort.
+func TestManyPointsAtOnePosition(t *testing.T) {
+	opts := hashring.Options{Points: 40, Probes: 1}
+	r := newRing(t, hashring.Truncated(opts, hashring.PositionBits-2))
+	w := newReferenceRing(opts, hashring.PositionBits-2)
+	err := r.Update(func(tx *hashring.Tx) error {
+		for i := range 60 {
+			n := hashring.Node{ID: "n" + strconv.Itoa(i), Weight: 1}
+			w.nodes[n.ID] = n
+			if err := tx.Set(n); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.lay()
+	w.checkAll(t, r)
+	for i := range 50 {
+		w.check(t, r, strconv.Itoa(i))
+	}
+}
+
+// Two new points at a previously empty position, the first of a page, must be
+// ordered by node ID, even if their slots are in the opposite order.
+func TestNewPointsShareTheFirstPosition(t *testing.T) {
+	opts := hashring.Truncated(hashring.Options{Points: 1}, hashring.PositionBits-6)
+	var first, others []hashring.Node // at position 0, and elsewhere
+	for i := 0; len(first) < 2 || len(others) < 100; i++ {
+		n := hashring.Node{ID: fmt.Sprintf("n%04d", i)}
+		for p := range newRing(t, opts, n).All() {
+			if p.Position == 0 {
+				first = append(first, n)
+			} else {
+				others = append(others, n)
+			}
+		}
+	}
+	r := newRing(t, opts, others...)
+	r.Remove(others[3].ID) // new nodes reuse the freed slots in reverse order
+	r.Remove(others[7].ID)
+	err := r.Update(func(tx *hashring.Tx) error { return errors.Join(tx.Add(first[0]), tx.Add(first[1])) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	i := 0
+	for p := range r.All() {
+		if i < 2 && p.Node != first[i].ID {
+			t.Errorf("point %d is of %s, want %s", i, p.Node, first[i].ID)
+		}
+		i++
+	}
+}
+
+// MemoryBytes must match the ring's live heap, except for the allocator's rounding
+// of 1 to 2%. The ID strings belong to the test, and are not counted.
+func TestMemoryBytesMatchesHeap(t *testing.T) {
+	nodes := numbered(60_000) // large enough that the allocator's rounding is small
+	for i := range nodes {
+		nodes[i].Zone = "z"
+	}
+	before := testenv.Heap()
+	r := newRing(t, hashring.Options{Points: 1}, nodes...)
+	check := func(what string) {
+		t.Helper()
+		held, said := testenv.Heap()-before, r.MemoryBytes()
+		if off := math.Abs(float64(held-said)) / float64(held); off > 0.025 {
+			t.Errorf("%s: the heap holds %d bytes, but MemoryBytes = %d", what, held, said)
+		}
+	}
+	check("new")
+	err := r.Update(func(tx *hashring.Tx) error {
+		for _, n := range nodes[:4000] {
+			tx.Remove(n.ID)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	check("with places that are free")
+	runtime.KeepAlive(nodes)
+}
+
+// A new node must reuse the slot of a removed one if there is any, and allocate no
+// more than it needs, or a ring would grow without bound under churn.
+func TestChurnDoesNotGrowMemory(t *testing.T) {
+	const each = 160*8 + 64 // the points, and the per-node overhead
+	r := newRing(t, hashring.Options{}, numbered(200)...)
+	for i, id := range []string{"new", "newer", "newest"} {
+		before := r.MemoryBytes()
+		if err := r.Add(hashring.Node{ID: id}); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.MemoryBytes() - before; got > each {
+			t.Errorf("node %q takes %d bytes, want at most %d", id, got, each)
+		}
+		before = r.MemoryBytes()
+		r.Remove("n" + strconv.Itoa(i))
+		if err := r.Add(hashring.Node{ID: id + "'"}); err != nil {
+			t.Fatal(err)
+		}
+		if got := r.MemoryBytes() - before; got > 8 {
+			t.Errorf("a node in place of another takes %d bytes", got)
+		}
+	}
+}
+
+// Lookups are fast because one line of the index resolves nearly every key. The
+// exceptions are keys in an overfull bucket or very close to a point. That is about
+// one key in 50, per probe.
+func TestLinesAnswerNearlyAllKeys(t *testing.T) {
+	const keys = 20_000
+	for probes, most := range map[int]int{1: keys / 40, 2: keys / 16} {
+		s := newRing(t, hashring.Options{Probes: probes}, numbered(100)...).Snapshot()
+		rnd, slow := rand.New(rand.NewPCG(7, 0)), 0
+		for range keys {
+			if !s.ByLines(rnd.Uint64()) {
+				slow++
+			}
+		}
+		if slow > most {
+			t.Errorf("%d probes: the lines do not answer %d of %d keys, want at most %d", probes, slow, keys, most)
+		}
+	}
+}
+
+// Changing a node's metadata must not copy its points.
+func TestMetadataCopiesNoPoints(t *testing.T) {
+	perUpdate := func(points int) uint64 {
+		r := newRing(t, hashring.Options{Points: points}, numbered(100)...)
+		return testenv.Allocated(func() {
+			for i := range 50 {
+				if err := r.Set(hashring.Node{ID: "n7", Meta: fmt.Sprint(i)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+	if few, many := perUpdate(1), perUpdate(1000); many > few*5/4 {
+		t.Errorf("50 updates of metadata allocate %d bytes on few points and %d on many", few, many)
 	}
 }
