@@ -33,6 +33,13 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 	if t == nil || t.started() || s.drops.since(&t.Message, t.added) {
 		return false
 	}
+	if s.missedTurnLocked(t) {
+		// The later messages go back too, so that none overtakes this one.
+		l := t.lane
+		s.releaseWaitingLocked(func(other *task) bool { return other.lane == l && s.missedTurnLocked(other) })
+		return false
+	}
+
 	s.advanceLocked(t, running)
 	s.fillLocked(t.lane)
 	if s.config.Limits.MaxRate > 0 && s.room().Opens > 0 { // the search must learn when the next turn comes
@@ -71,6 +78,7 @@ func (s *Scheduler) endRunLocked(t *task) {
 		t.lane.run = policy.EstimateRun(t.lane.run, took)
 		s.load.Run = policy.EstimateRun(s.load.Run, took)
 		s.beginTurnLocked(s.router.Placement(), t) // the host may have noticed a separated replica during the run
+		t.lane.turn.NoteRun(t.IsAlarm())
 		s.advanceLocked(t, committing)
 	}
 }

@@ -132,13 +132,19 @@ func (s *Scheduler) mustWaitLocked(l *lane) bool {
 
 // beginTurnLocked makes a task of a separated replica the first of a turn, unless its lane has one.
 func (s *Scheduler) beginTurnLocked(p *route.Placement, t *task) {
-	if s.separated(p) && t.lane.turnEnds.IsZero() {
-		t.lane.turnEnds = t.added.Add(policy.KeyTurn)
+	if s.separated(p) && t.lane.turn.Ends.IsZero() {
+		t.lane.turn = policy.Turn{Ends: t.added.Add(policy.KeyTurn)}
 	}
 }
 
 // turnIsOver reports whether the lane may lease no further row before its key has rested.
-func (l *lane) turnIsOver() bool { return !l.turnEnds.IsZero() && time.Now().After(l.turnEnds) }
+func (l *lane) turnIsOver() bool { return !l.turn.Ends.IsZero() && time.Now().After(l.turn.Ends) }
+
+// missedTurnLocked reports whether a task that has not started must wait until its key has rested.
+func (s *Scheduler) missedTurnLocked(t *task) bool {
+	l := t.lane
+	return l.turnIsOver() && l.turn.Excludes(t.IsAlarm(), time.Now(), s.room().Horizon())
+}
 
 // endTurnLocked lets the key of a lane rest once the last row of its turn has ended.
 //
@@ -147,7 +153,7 @@ func (l *lane) turnIsOver() bool { return !l.turnEnds.IsZero() && time.Now().Aft
 // long handler would otherwise use it up.
 func (s *Scheduler) endTurnLocked(l *lane) {
 	if l.turnIsOver() && l.rows() == 0 {
-		l.turnEnds = time.Time{}
+		l.turn = policy.Turn{}
 		s.rests[l.key] = time.Now().Add(s.keyRest())
 	}
 }
