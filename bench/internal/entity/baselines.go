@@ -20,6 +20,8 @@ const (
 	rewritingUpdate          // it also replaces the rest of the state, as a commit does
 	readModifyWrite          // the program reads the state, changes it and writes it back
 	plainSelect              // compared with views
+	stateSelect              // compared with Kind.Get
+	pageSelect               // compared with concurrent calls of Kind.Get
 	outbox                   // compared with increments that send a message
 	francis
 	noDocument // the same methods, of a kind without Kind.Document
@@ -50,6 +52,10 @@ func (s *setup) startBaseline() ([]*counter, error) {
 		variants = []sqlVariant{{"row lock", s.useRowLock}, {"compare-and-swap", s.useCompareAndSwap}}
 	case plainSelect:
 		variants = []sqlVariant{{"SELECT", s.usePlainSelect}}
+	case stateSelect:
+		variants = []sqlVariant{{"SELECT", s.useStateSelect}}
+	case pageSelect:
+		variants = []sqlVariant{{"SELECT with ANY", s.usePageSelect}}
 	case outbox:
 		variants = []sqlVariant{{"outbox", s.useOutbox}}
 	}

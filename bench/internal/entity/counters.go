@@ -183,6 +183,19 @@ func (s *setup) entities(methods bool, doc document) (*counter, *cluster, error)
 			return entity.Call[int](ctx, nodeOf(caller, key).client, s.keys[key], "add", 1)
 		}}, c, nil
 	}
+	return s.methodCounter(k, nodeOf), c, nil
+}
+
+// methodCounter returns the contender that does the work of the scenario's baseline with a kind that has handlers.
+func (s *setup) methodCounter(k entity.Kind[state], nodeOf func(caller, key int) *node) *counter {
+	get := func(ctx context.Context, caller, key int) (int, error) {
+		st, err := k.Get(ctx, nodeOf(caller, key).Cluster, s.keys[key])
+		if err != nil {
+			return 0, err
+		}
+		return s.countOf(st)
+	}
+
 	ours := &counter{name: "Method.Call", add: func(ctx context.Context, caller, key int) (int, error) {
 		return addMethod.Call(ctx, nodeOf(caller, key).Cluster, s.keys[key], 1)
 	}}
@@ -192,6 +205,12 @@ func (s *setup) entities(methods bool, doc document) (*counter, *cluster, error)
 		ours.read = func(ctx context.Context, caller, key int) (int, error) {
 			return countView.Call(ctx, nodeOf(caller, key).Cluster, s.keys[key], struct{}{})
 		}
+	case stateSelect:
+		ours.name = "Kind.Get"
+		ours.read = get
+	case pageSelect:
+		ours.name = "Kind.Get"
+		ours.read = s.readPages(get)
 	case outbox:
 		ours.name = "Send"
 		ours.add = func(ctx context.Context, caller, key int) (int, error) {
@@ -199,7 +218,7 @@ func (s *setup) entities(methods bool, doc document) (*counter, *cluster, error)
 		}
 		ours.finish = func(ctx context.Context) error { return delivered(ctx, k.Store.(entity.TxStore)) }
 	}
-	return ours, c, nil
+	return ours
 }
 
 // receiverOf returns the key to which an increment of key sends its message.

@@ -80,6 +80,8 @@ func (l load) table() string {
 		return mysqlTable
 	case l.baseline == francis:
 		return francisTable
+	case l.baseline == stateSelect, l.baseline == pageSelect:
+		return readsTable
 	case l.dormant:
 		return sparseTable
 	case l.document != withoutDocument:
@@ -104,6 +106,11 @@ func loads(many int) []load {
 		constant = scenario{baseline: noDocument, size: 100, document: unchangedDocument}
 		changing = scenario{baseline: noDocument, size: 100, document: changingDocument}
 		mysql    = scenario{baseline: plainUpdate, size: 100, mysql: true}
+
+		gets        = scenario{baseline: stateSelect, size: 100}
+		distantGets = scenario{baseline: stateSelect, size: 100, delay: time.Millisecond}
+		dormantGets = scenario{baseline: stateSelect, size: 100, dormant: true}
+		pages       = scenario{baseline: pageSelect, size: 100, dormant: true}
 	)
 	return []load{
 		{"", 1, 64, 8, 12, basic},
@@ -117,6 +124,11 @@ func loads(many int) []load {
 		{"read-modify-write, ", many, 1, 0, 0, handler},
 		{"views, ", many, 64, 0.65, 0, views},
 		{"views, ", many, 1, 0, 0, views},
+		{"Get, ", many, 1, 0.55, 0, gets},
+		{"Get, ", many, 64, 2, 0, gets},
+		{"Get, 1 ms delay, ", many, 1, 0.9, 0, distantGets},
+		{"Get, dormant, ", many, 64, 1.8, 0, dormantGets},
+		{"Get, pages of 50, ", many, 1, 0.15, 0, pages},
 		{"francis, ", 1, 64, 1, 1, actors},
 		{"francis, ", 1, 512, 1, 1, actors},
 		{"francis, ", many / 10, 64, 1, 1, actors},
@@ -237,6 +249,9 @@ func (d *durable) create(n int) error {
 		if _, err := c.run(64, c.increment, func(*rand.Rand) (int, bool) { key := int(next.Add(1)) - 1; return key, key < n }); err != nil {
 			return err
 		}
+	}
+	if s.dormant {
+		time.Sleep(2 * shortIdle) // so that no sample pays for stopping the entities
 	}
 	s.created = max(s.created, n)
 	return nil
