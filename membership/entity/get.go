@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/compat"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -75,9 +76,17 @@ func (k *Kind[S]) readerStore() *admin.ReaderStore {
 		States:   store.WithTimeout(swapBackend{k.Store, k.Name}, timeout),
 	}
 	onlyInit := k.Init != nil && len(k.Handlers) == 0
-	if tx, ok := k.Store.(TxStore); ok && !onlyInit {
-		c := &capabilities{tx: capability[TxStore]{impl: tx}}
-		s.Records = store.WithTimeout(txBackend{c, k.Name}, timeout)
+	tx, ok := k.Store.(TxStore)
+	if !ok || onlyInit {
+		s.Presumed = s.States
+		return s
+	}
+
+	c := &capabilities{tx: capability[TxStore]{impl: tx}}
+	s.Records = store.WithTimeout(txBackend{c, k.Name}, timeout)
+	s.Presumed = s.Records
+	if wrapped := store.TableOf(k.Store) == nil; wrapped && len(k.Handlers) == 0 {
+		s.Presumed = store.WithTimeout(compat.Reader{Backend: s.Records, States: s.States, Kind: k.Name}, timeout)
 	}
 	return s
 }

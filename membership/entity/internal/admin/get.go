@@ -79,6 +79,9 @@ func (g Getter) fromOwner(ctx context.Context, key string) (state []byte, again 
 		ownerGone := errors.Is(err, transport.ErrCanceled) || errors.Is(err, transport.ErrStopped)
 		return again || ownerGone || errors.Is(err, protocol.ErrStore), err
 	})
+	if errors.Is(err, protocol.ErrNoHost) && g.Host == nil && g.Store == nil {
+		err = fmt.Errorf("%w; set Kind.Store to read a stored state without one", err)
+	}
 	return state, again, err
 }
 
@@ -89,18 +92,26 @@ type ReaderStore struct {
 	// States reads as a host without handlers does, and Records as one with handlers. A wrapper may translate
 	// only the method that the kind's hosts use. Records is nil if the kind is known to have no handlers.
 	States, Records store.Backend
+
+	// Presumed reads as the kind's hosts do, as far as that can be told without knowing one.
+	Presumed store.Backend
 }
 
 // getAlone returns the state of key for a caller that knows no host.
 func (s *ReaderStore) getAlone(ctx context.Context, key string) ([]byte, error) {
-	r, _, err := s.read(ctx, key, s.Records != nil)
+	r, _, err := s.read(ctx, s.Presumed, key, s.Records != nil)
 	return r.State, err
 }
 
 // getBeside returns the state of a key whose owner is in store mode, or errAskOwner.
 func (s *ReaderStore) getBeside(ctx context.Context, key string, owner protocol.Instance) ([]byte, error) {
 	hasHandlers := owner.StoreID != ""
-	r, id, err := s.read(ctx, key, hasHandlers && s.Records != nil)
+	backend := s.States
+	if hasHandlers && s.Records != nil {
+		backend = s.Records
+	}
+
+	r, id, err := s.read(ctx, backend, key, hasHandlers)
 	switch {
 	case errors.Is(err, protocol.ErrConfig):
 		return nil, err
@@ -117,19 +128,15 @@ func (s *ReaderStore) getBeside(ctx context.Context, key string, owner protocol.
 //
 // The source of a copy keeps its last states permanently, and the destination lacks some until the copy ends.
 // The ID reveals both. It is read first, because a copy could otherwise end between the two reads.
-func (s *ReaderStore) read(ctx context.Context, key string, hasHandlers bool) (store.Record, store.ID, error) {
+func (s *ReaderStore) read(ctx context.Context, backend store.Backend, key string, needsID bool) (store.Record, store.ID, error) {
 	id, err := store.ReadID(ctx, s.Identity)
-	if err != nil && hasHandlers { // the store of any other kind may reject store.OwnKind
+	if err != nil && needsID { // the store of a kind without handlers may reject store.OwnKind
 		return store.Record{}, id, store.NoEffect(err)
 	}
 	if err := id.Usable(); err != nil {
 		return store.Record{}, id, err
 	}
 
-	backend := s.States
-	if hasHandlers {
-		backend = s.Records
-	}
 	r, err := store.Limited(backend).Fetch(ctx, key)
 	if err != nil {
 		return store.Record{}, id, store.NoEffect(err)

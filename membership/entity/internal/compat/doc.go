@@ -10,8 +10,8 @@
 //   - recorder.go and errorlog.go keep the errors of parked rows, for which there is no column.
 //
 // The other files make up for what the exported interfaces do not show. probe.go tests a store's leases, trace.go finds
-// the store behind a wrapper, editor.go stands in for an entity.QueueEditor, and copystatus.go copies the columns that
-// an entity.BulkStore omits.
+// the store behind a wrapper, reader.go chooses between a wrapper's Load and Fetch, editor.go stands in for an
+// entity.QueueEditor, and copystatus.go copies the columns that an entity.BulkStore omits.
 //
 // Package store defines marks, and package queue defines headers and the floor.
 //
