@@ -44,14 +44,12 @@ func (f *follower) run() {
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
 	for f.prune() {
-		// A separation that ends during the wait may leave a last write behind.
-		wasShared := f.mode.MayBeShared()
 		select {
 		case <-ticker.C:
 		case <-f.life.Done():
 			return
 		}
-		if wasShared || f.mode.MayBeShared() {
+		if f.mode.MayBeShared() {
 			f.check()
 		}
 	}

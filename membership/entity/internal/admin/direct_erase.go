@@ -138,6 +138,6 @@ type noWriters struct{}
 
 func (noWriters) Separated() bool { return false }
 
-func (noWriters) LoneReplica() bool { return false }
+func (noWriters) Replica() bool { return false }
 
 func (noWriters) ForeignWrites() uint64 { return 0 }

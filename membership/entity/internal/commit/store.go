@@ -64,9 +64,9 @@ type Writers interface {
 	// Separated reports whether a separated replica may be serving the same keys.
 	Separated() bool
 
-	// LoneReplica reports whether the node is a replica without peers, as every replica without a network is.
-	// The next replica may then be separated from it, and write for some seconds before Separated shows that.
-	LoneReplica() bool
+	// Replica reports whether the node is a replica. A separated one can then start at any time, and write for some
+	// seconds before Separated shows that. Separated never shows one that stops within that time.
+	Replica() bool
 
 	// ForeignWrites returns a number that changes after such processes may have written any key.
 	ForeignWrites() uint64
@@ -91,7 +91,7 @@ func (m *InStore) Durable() bool { return true }
 func (m *InStore) Shared() bool { return m.Writers.Separated() }
 
 // MayBeShared implements [Mode].
-func (m *InStore) MayBeShared() bool { return m.Shared() || m.Writers.LoneReplica() }
+func (m *InStore) MayBeShared() bool { return m.Shared() || m.Writers.Replica() }
 
 // Doubt implements [Mode].
 func (m *InStore) Doubt() { m.doubts.Add(1) }
@@ -141,6 +141,9 @@ type storeCommitter struct {
 
 	// outdated reports that CheckVersion has found another version since the state was read.
 	outdated atomic.Bool
+
+	// writing is set from the start of a write until version holds its result.
+	writing atomic.Bool
 
 	// previous is the record that the key's last activation has left, until the first Load. It may be nil.
 	previous *dormantRecord
@@ -228,8 +231,9 @@ func (c *storeCommitter) CheckVersion(ctx context.Context) {
 	if err != nil || stored == known {
 		return
 	}
-	// The version may be that of the activation's own commit. If it is not, that commit has a conflict.
-	if c.isUpdating() || stored == c.version.Load() {
+	// The version may be that of one of the activation's own writes. If it is not, that write has a conflict, or
+	// the next check finds the difference.
+	if c.writing.Load() || c.version.Load() != known {
 		return
 	}
 	c.outdated.Store(true)

@@ -12,10 +12,8 @@ import (
 // Separated implements commit.Writers.
 func (r *Router) Separated() bool { return r.Placement().Separated }
 
-// LoneReplica implements commit.Writers.
-func (r *Router) LoneReplica() bool {
-	return len(r.Placement().Peers) == 0 && r.cluster.State().Registered
-}
+// Replica implements commit.Writers.
+func (r *Router) Replica() bool { return r.cluster.State().Registered }
 
 // ForeignWrites implements commit.Writers. The last separated replica leaves stale states behind when it stops
 // or joins the ring, and so does an erasure through the store.
