@@ -45,6 +45,7 @@
 //   - To reach it: [Method.Call], [View.Call], and [Method.Enqueue] with an [Enqueuer].
 //   - To apply a repeated request once: [Method.CallWithID].
 //   - To run a long job in steps that each commit their progress: an [Alarm] and [Tx.Continue].
+//   - To show that progress, or any state, without waiting for a handler: [Kind.Get].
 //   - To operate it: [Admin], [StoreAdmin] and [CopyStore].
 //   - To test it: package entitytest.
 //

@@ -291,7 +291,7 @@ func ExampleAlarm() {
 	// Output: session:1 has ended
 }
 
-// A long job runs as an alarm, in steps. Each step commits, so readers see the job's progress,
+// A long job runs as an alarm, in steps. Each step commits, so Kind.Get shows the job's progress,
 // and after a crash the job resumes from there.
 func ExampleTx_Continue() {
 	type Report struct {
@@ -299,7 +299,6 @@ func ExampleTx_Continue() {
 		Done, Pages int
 	}
 	begin := entity.Method[int, struct{}]{Kind: "report", Name: "begin"}
-	percent := entity.View[struct{}, int]{Kind: "report", Name: "percent"}
 	reports := entity.Kind[Report]{Name: "report", Handlers: []entity.Handler[Report]{
 		entity.Handle(begin, func(_ context.Context, tx *entity.Tx[Report], pages int) (struct{}, error) {
 			*tx.State = Report{Due: time.Now(), Pages: pages}
@@ -316,9 +315,6 @@ func ExampleTx_Continue() {
 				}
 				return nil
 			}),
-		entity.HandleView(percent, func(_ context.Context, r *Report, _ struct{}) (int, error) {
-			return 100 * r.Done / max(r.Pages, 1), nil
-		}),
 	}}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -338,13 +334,18 @@ func ExampleTx_Continue() {
 	if _, err := begin.Call(ctx, app.Node(), "sales", 4); err != nil {
 		log.Fatal(err)
 	}
-	for n, err := range percent.Watch(ctx, app.Node(), "sales", struct{}{}) {
-		if err != nil || n == 100 {
-			fmt.Println(n, err)
+	// Each refresh of a status page calls Get, which does not wait for the running step.
+	for range time.Tick(10 * time.Millisecond) {
+		report, err := reports.Get(ctx, app.Node(), "sales")
+		if err != nil {
+			log.Fatal(err)
+		}
+		if report.Done == report.Pages {
+			fmt.Println(report.Done, "pages are done")
 			break
 		}
 	}
-	// Output: 100 <nil>
+	// Output: 4 pages are done
 }
 
 // A status page reads the progress of a job while a step is running. A view would wait for that step.

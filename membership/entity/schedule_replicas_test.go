@@ -41,6 +41,9 @@ const (
 	// A call waits for its key's running handler and for one more, and among separated replicas also for its turn.
 	replicaCallTimeout = 10 * time.Second
 
+	// maxGet limits Kind.Get, which waits for no handler. It is less than slowCall.
+	maxGet = 500 * time.Millisecond
+
 	// noticeTime is the time in which a replica notices a separated one that has started.
 	noticeTime = 6 * time.Second
 )
@@ -152,6 +155,7 @@ type replicaSchedule struct {
 	serving  []*scheduledReplica // which the load balancer uses, oldest first
 	chores   int
 	work     map[string]time.Duration // of all chores, by key
+	touches  map[string]int           // the acknowledged calls of touchChores, by key
 	provider provider
 	log      []string
 }
@@ -169,6 +173,7 @@ func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSched
 		t: t, rand: rand.New(rand.NewPCG(seed, 4)), network: transporttest.New(seed), shape: network,
 		store: newFaultyStore(), path: nativePath, runs: newRunLedger(),
 		work:     make(map[string]time.Duration),
+		touches:  make(map[string]int),
 		provider: provider{invoices: make(map[string]int), charges: make(map[int]int)},
 	}
 	s.runs.noOperator = true
@@ -233,7 +238,11 @@ func (s *replicaSchedule) run(replicas int) {
 // callBusyKey updates a key that has other callers. Among separated replicas a slow call may keep losing to
 // them, but must then back off, and name that cause. No other call may fail.
 func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Cluster, key string, work time.Duration) error {
+	s.checkGet(node, key)
 	_, err := touchChores.Call(ctx, node, key, work)
+	if err == nil {
+		s.update(func() { s.touches[key]++ })
+	}
 
 	name := entityName{touchChores.Kind, key}
 	runs := s.runs.runsOfCall(ctx, name)
@@ -251,6 +260,18 @@ func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Clus
 	}
 	s.logf("a call of %v has failed after %d runs: %v", work, runs, err)
 	return nil
+}
+
+// checkGet checks that Kind.Get promptly observes the calls that any replica has acknowledged.
+func (s *replicaSchedule) checkGet(node *membership.Cluster, key string) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), maxGet)
+	defer cancel()
+	var floor int
+	s.update(func() { floor = s.touches[key] })
+	list, err := entity.Kind[choreList]{Name: doChore.Kind}.Get(ctx, node, key)
+	if err != nil || list.Touches < floor {
+		s.t.Errorf("%v: Get of key %s = %d touches, %v, want at least %d", time.Since(s.runs.began), key, list.Touches, err, floor)
+	}
 }
 
 // restartAll stops all replicas, at once or in quick succession, and then starts as many.
@@ -405,13 +426,19 @@ func (s *replicaSchedule) do(ctx context.Context, tx *entity.Tx[choreList], c ch
 	return s.spendAndRead(ctx, c.Work)
 }
 
-// spendAndRead does the work of a handler. If that takes any time, the handler then reads an idle key of each kind.
+// spendAndRead does the work of a handler. If that takes any time, the handler then reads an idle key of each kind,
+// with a view and with Kind.Get.
 func (s *replicaSchedule) spendAndRead(ctx context.Context, work time.Duration) error {
 	if err := spend(ctx, work); err != nil || work == 0 || !s.reads {
 		return err
 	}
+	node, key := entity.NodeOf(ctx), "beside "+entity.KeyOf(ctx)
 	for _, view := range []entity.View[struct{}, int]{readChores, readTariff} {
-		if _, err := view.Call(ctx, entity.NodeOf(ctx), "beside "+entity.KeyOf(ctx), struct{}{}); err != nil {
+		_, err := view.Call(ctx, node, key, struct{}{})
+		if err == nil {
+			_, err = entity.Kind[any]{Name: view.Kind}.Get(ctx, node, key)
+		}
+		if err != nil {
 			if ctx.Err() == nil { // otherwise the ledger or the caller reports it
 				s.t.Errorf("%v: a handler's read: %v", time.Since(s.runs.began), err)
 			}
