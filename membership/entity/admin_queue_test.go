@@ -66,7 +66,7 @@ func TestDropMessagesStopsAKeyThatSendsToItself(t *testing.T) {
 		}
 		b.onDeposit.Store(nil)
 		elapse(time.Minute)
-		b.wantBalance("runaway", before["runaway"]+1000)
+		b.wantBalance("runaway", before["runaway"]+alarmCredit)
 	})
 }
 
@@ -117,7 +117,7 @@ func TestRetryAndDropRespectTheKind(t *testing.T) {
 		"QueueAdmin":  func(s *storetest.Memory) entity.Store { return listingStore{s, s} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				var runs atomic.Int64
 				fail := entity.Method[int, int]{Kind: "mail", Name: "fail"}
 				for _, k := range []entity.Kind[int]{{Name: "mail"}, {Name: "other"}} {
@@ -157,7 +157,7 @@ func TestRetryAndDropRespectTheKind(t *testing.T) {
 }
 
 func TestPendingErrorStatesAnUnknownOutcomeOnce(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.remind("key", time.Second)
 		b.store.rejectsKey.Store(new("key"))
 		b.run("payer", func(_ context.Context, tx *accountTx) ([]byte, error) { deposit.Send(tx, "key", 1); return nil, nil })

@@ -35,7 +35,7 @@ func TestSetAndDeleteMoveTheAlarm(t *testing.T) {
 		delay := testenv.Size(5*time.Minute, time.Hour, time.Hour)
 		due := time.Now().Add(delay)
 		b.set("new", account{Balance: 1, Due: due})
-		b.wantState("new", 1, false)
+		b.wantState("new", 1, dormantKey)
 		b.remind("cleared", delay)
 		b.set("cleared", entity.JSON(`{"Balance": 2}`))
 		b.remind("deleted", delay)
@@ -46,7 +46,7 @@ func TestSetAndDeleteMoveTheAlarm(t *testing.T) {
 		}
 		b.drain("n3")
 		elapse(2 * delay)
-		if got, want := fmt.Sprint(b.stored()), "map[cleared:2 new:1001]"; got != want {
+		if got, want := fmt.Sprint(b.stored()), fmt.Sprint(map[string]int{"cleared": 2, "new": 1 + alarmCredit}); got != want {
 			t.Errorf("the balances are %s, want %s", got, want)
 		}
 	})
@@ -74,7 +74,7 @@ func TestSetRefusesWhatTheKindCannotRead(t *testing.T) {
 				t.Errorf("Set(%q): got error %v, want %v", tt.state, err, tt.want)
 			}
 		}
-		b.wantState("key", 5, true)
+		b.wantState("key", 5, activeKey)
 	})
 }
 
@@ -129,14 +129,14 @@ func TestUnreadableStateIsRepaired(t *testing.T) {
 }
 
 func TestSetRepairsMetadataAndEndsTheBackoffOfTheAlarm(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		due := time.Now().Add(time.Second)
 		commitTo(t, b.store.Memory, entity.Commit{Key: "key", State: []byte{0xa0}, Meta: []byte{0xff}, SetAlarm: true, Alarm: due})
 		elapse(30 * time.Minute)
 		b.wantPending(1)
 		b.set("key", account{Due: due})
 		elapse(5 * time.Second)
-		b.wantBalance("key", 1000)
+		b.wantBalance("key", alarmCredit)
 	})
 }
 
@@ -208,7 +208,7 @@ func TestImportOverwritesOnlyOnRequest(t *testing.T) {
 		}
 		want(entity.ImportOptions{}, entity.ErrExists, errWritten, entity.ErrExists, entity.ErrKey, entity.ErrBadState)
 		want(entity.ImportOptions{}, entity.ErrExists, nil, entity.ErrExists, entity.ErrKey, entity.ErrBadState)
-		b.wantState("live", 5, true)
+		b.wantState("live", 5, activeKey)
 		want(entity.ImportOptions{Overwrite: true}, errWritten, errWritten, errWritten, entity.ErrKey, entity.ErrBadState)
 		if got, want := fmt.Sprint(b.stored()), "map[live:1 twice:2]"; got != want {
 			t.Errorf("the balances are %s, want %s", got, want)
@@ -248,7 +248,7 @@ func TestImportFollowsMovingKeys(t *testing.T) {
 func TestJSONIsConvertedByTheKindsTypes(t *testing.T) {
 	type blob struct{ Parts map[int][]byte }
 	type oldBlob struct{ Whole []byte }
-	withBank(t, 2, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		put := entity.Method[blob, int]{Kind: "blob", Name: "put"}
 		k := entity.Kind[blob]{
 			Name: "blob",

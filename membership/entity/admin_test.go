@@ -18,14 +18,23 @@ import (
 // admin returns an Admin whose requests enter at n1.
 func (b *bank) admin() entity.Admin { return entity.Admin{Kernel: b.Node("n2").Kernel(), Node: "n1"} }
 
-func (b *bank) wantState(key string, balance int, active bool) {
+// An activity is whether a key has a running entity.
+type activity bool
+
+const (
+	activeKey  activity = true
+	dormantKey activity = false
+)
+
+// wantState checks a key as Admin.Get reports it.
+func (b *bank) wantState(key string, balance int, active activity) {
 	b.t.Helper()
 	s, err := b.admin().Get(b.t.Context(), "account", key)
 	var got account
 	if err == nil {
 		err = wire.Unmarshal(s.State, &got)
 	}
-	if err != nil || got.Balance != balance || s.Active != active {
+	if err != nil || got.Balance != balance || activity(s.Active) != active {
 		b.t.Errorf("Get(%q) = %+v, %v, want a balance of %d, and Active %v", key, s, err, balance, active)
 	}
 }
@@ -48,10 +57,10 @@ func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 		if reply, err := a.Call(t.Context(), "account", key, "balance", nil); err != nil || string(reply) != "\x07" {
 			t.Errorf("balance = %x, %v, want 07", reply, err)
 		}
-		b.wantState(key, 7, true)
+		b.wantState(key, 7, activeKey)
 		elapse(5 * time.Second)
-		b.wantState(key, 7, false)
-		b.wantState(key, 7, false) // reading did not activate it
+		b.wantState(key, 7, dormantKey)
+		b.wantState(key, 7, dormantKey) // reading did not activate it
 		if s, err := a.Get(t.Context(), "account", "absent"); err != nil || len(s.State) > 0 {
 			t.Errorf("Get of an absent key = %+v, %v", s, err)
 		}
@@ -75,7 +84,7 @@ func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { b.drain("n3") })
 		for range 20 { // while the key moves
-			b.wantState(key, 7, false)
+			b.wantState(key, 7, dormantKey)
 			elapse(time.Millisecond)
 		}
 		wg.Wait()
@@ -130,7 +139,7 @@ func TestAdminFindsTheTopKeys(t *testing.T) {
 			wg.Go(func() { runScript.Call(b.within(time.Minute), b.Node("n1"), slow, "slow") })
 		}
 		elapse(3 * time.Second)
-		b.wantState(slow, 1, true) // without waiting for the handler
+		b.wantState(slow, 1, activeKey) // without waiting for the handler
 		for _, kind := range []string{"", "account"} {
 			top, err := b.admin().Top(t.Context(), kind, 1)
 			slices.SortFunc(top, func(a, b entity.KeyLoad) int { return strings.Compare(a.Key, b.Key) })
@@ -143,7 +152,7 @@ func TestAdminFindsTheTopKeys(t *testing.T) {
 }
 
 func TestAdminTopOutlastsAnActivationButNotAMinute(t *testing.T) {
-	withBank(t, 2, false, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 		for i := range 3 {
 			b.deposit("k", 1, i+1)
 			elapse(5 * time.Second)
@@ -169,7 +178,7 @@ func TestAdminRetriesAndDrops(t *testing.T) {
 				b.onAlarm.Store(&fail)
 				for _, key := range []string{"first%41", "second"} {
 					if elapse(time.Millisecond); alarm {
-						amount = 1000
+						amount = alarmCredit
 						remind.Call(t.Context(), b.Node("n1"), key, time.Second)
 					} else {
 						pay.Call(t.Context(), b.Node("n1"), "payer", payment{key, 1})
@@ -189,7 +198,7 @@ func TestAdminRetriesAndDrops(t *testing.T) {
 					t.Errorf("found %v, %v and %v, with %v; want true, true and false", retried, dropped, again, err)
 				}
 				elapse(time.Second)
-				b.wantState("first%41", amount, true)
+				b.wantState("first%41", amount, activeKey)
 				elapse(time.Minute)
 				b.wantPending(0)
 				if got, err := balance.Call(t.Context(), b.Node("n1"), "second", struct{}{}); got != 0 || err != nil {
@@ -232,7 +241,7 @@ func TestAdminDropsMessagesToAKindWithoutHost(t *testing.T) {
 }
 
 func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
-	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit(b.keyOf("n1"), 1, 1)
 		old := b.Add("old") // announces a host as the first release does
 		if err := errors.Join(old.Meet(t.Context(), b.Node("n1").Addr()), old.SetMetaKeys(t.Context(), map[string]string{"$clusterluck/entity/account": "INSTANCE"})); err != nil {

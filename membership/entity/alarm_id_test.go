@@ -85,7 +85,7 @@ func TestAlarmKeepsItsIDThroughWritesDormancyAndMoves(t *testing.T) {
 		b.drain("n2")
 		failing.Store(false)
 		elapse(5 * time.Minute)
-		b.wantBalance(key, 1001)
+		b.wantBalance(key, 1+alarmCredit)
 		if got := ids(); len(got) != 1 {
 			t.Errorf("one alarm had the IDs %q", got)
 		}
@@ -99,7 +99,7 @@ func TestAlarmHasTheIDOfEarlierReleasesUnlessThatCouldRepeat(t *testing.T) {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d", "account", key, 0, due.UnixMicro()))
 		return hex.EncodeToString(sum[:16])
 	}
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var failing atomic.Bool
 		failing.Store(true)
 		ids := b.recordAlarmIDs(&failing)

@@ -12,18 +12,20 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// slowBacklog sends 1,000 deposits from n1 to a key. The first half are quick, which opens the sender's
-// window, and the others call slow. It returns once those have begun.
+const slowBacklogSize = 1000
+
+// slowBacklog sends slowBacklogSize deposits of 1 from n1 to a key. The first half are quick, which
+// opens the sender's window, and the others call slow. It returns once those have begun.
 func (b *bank) slowBacklog(key string, slow func(*accountTx) error) {
 	var runs atomic.Int64
 	b.onDeposit.Store(new(func(tx *accountTx) error {
-		if runs.Add(1) <= 500 {
+		if runs.Add(1) <= slowBacklogSize/2 {
 			return nil
 		}
 		return slow(tx)
 	}))
 	b.change(b.keyOf("n1"), func(tx *accountTx) {
-		for range 1000 {
+		for range slowBacklogSize {
 			deposit.Send(tx, key, 1)
 		}
 	})
@@ -47,7 +49,7 @@ func TestCallOvertakesSlowMessages(t *testing.T) {
 		}
 		b.onDeposit.Store(nil)
 		elapse(10 * time.Second)
-		b.wantBalance(key, 1000)
+		b.wantBalance(key, slowBacklogSize)
 	})
 }
 
@@ -102,7 +104,7 @@ func TestPostponedMessagesSurviveTheirEntity(t *testing.T) {
 				end(b, &stuck)
 				ended.Store(true)
 				elapse(2 * time.Minute)
-				b.wantBalance(key, 1000)
+				b.wantBalance(key, slowBacklogSize)
 				if repeated.Load() > 3 { // the killed one, or those whose commits conflict during the move
 					t.Errorf("%d messages were charged an attempt, want only those that have run", repeated.Load())
 				}

@@ -77,7 +77,7 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 }
 
 func TestClientNodeFailsOverFromASilentHost(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		web, key := b.AddClient("web"), b.keyOf("n2")
 		b.WaitAgree()
 		for want := 1; want <= 2; want++ {

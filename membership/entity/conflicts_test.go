@@ -22,7 +22,7 @@ func TestCallThatKeepsConflictingBacksOff(t *testing.T) {
 		"no deadline": {time.Second, 0, 11},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				key := b.keyOf("n2")
 				b.deposit(key, 1, 1)
 				var j journal
@@ -75,7 +75,7 @@ func TestJobsThatReadEachOtherMakeProgress(t *testing.T) {
 }
 
 func TestRetryLeavesARunningRowAlone(t *testing.T) {
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(20*time.Second, nil))
 		b.enqueueEach(1, "k")

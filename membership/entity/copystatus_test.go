@@ -46,7 +46,7 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 }
 
 func TestCopyWithoutTheColumnsKeepsParkedErrors(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		b.onDeposit.Store(new(journal).hook(0, errOverdrawn))
 		b.enqueueEach(1, "k")
 		elapse(time.Second)

@@ -43,7 +43,7 @@ func commitTo(t *testing.T, s entity.TxStore, c entity.Commit) {
 }
 
 func TestCopiedServiceContinues(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		refuse := func(*accountTx) error { return errOverdrawn }
 		b.deposit("payer", 10, 10)
 		b.remind("sleeper", time.Hour)
@@ -74,7 +74,7 @@ func TestCopiedServiceContinues(t *testing.T) {
 		b.start(b.Node("n1"))
 		elapse(2 * time.Hour)
 		b.wantBalance("payee", 3)
-		b.wantBalance("sleeper", 1000)
+		b.wantBalance("sleeper", alarmCredit)
 		b.deposit("deleted", 1, 1)
 		_, before, _ := from.Load(t.Context(), "account", "deleted")
 		if _, after, _ := to.Load(t.Context(), "account", "deleted"); after != before+1 {
@@ -90,7 +90,7 @@ func TestCopiedServiceContinues(t *testing.T) {
 }
 
 func TestInterruptedCopyIsRefusedAndRepeatable(t *testing.T) {
-	withBank(t, 0, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 0, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		from, to, writes := filledStore(t, 2500), storetest.NewMemory(), 0
 		failing := beforeBulkWrites(to, func(entity.Rows) error {
 			if writes++; writes == 4 {

@@ -49,7 +49,7 @@ func TestDeterministicCrashFailsItsCallOnce(t *testing.T) {
 
 // A call in doubt cannot accept a crash as its result, but must still give up soon.
 func TestCrashOfACallInDoubtIsRepeatedOnlyAFewTimes(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.store.failNext(func(func() error) error { return io.ErrUnexpectedEOF })
 		var runs atomic.Int64
 		_, err := b.run("k", func(_ context.Context, tx *accountTx) ([]byte, error) {

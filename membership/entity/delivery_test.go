@@ -102,7 +102,7 @@ func (b *bank) restart(id string, store entity.Store) {
 type claimOnlyStore struct{ entity.TxStore }
 
 func TestWaitingMessagesDoNotBackOff(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count = 200
 		var j journal
 		b.onDeposit.Store(j.hook(time.Second, nil))
@@ -128,7 +128,7 @@ func TestWaitingMessagesDoNotBackOff(t *testing.T) {
 }
 
 func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count = 200
 		link := b.store.link()
 		b.restart("n1", link)
@@ -148,7 +148,7 @@ func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
 }
 
 func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const poison, count = 1_000_000, 50
 		var link atomic.Pointer[faultyStore]
 		reconnect := func() {
@@ -208,7 +208,7 @@ func TestAlarmHasOneSchedule(t *testing.T) {
 	}
 	for name, disturb := range disturbances {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 2, true, entity.Kind[account]{Idle: 2 * time.Second}, func(t *testing.T, b *bank) {
+			withBank(t, 2, storeMode, entity.Kind[account]{Idle: 2 * time.Second}, func(t *testing.T, b *bank) {
 				var j journal
 				b.onAlarm.Store(j.hook(0, errOverdrawn))
 				key := b.keyOf("n2")
@@ -229,7 +229,7 @@ func TestStoreResolutionShortensNoBackoff(t *testing.T) {
 	for _, offset := range fractions {
 		for _, takes := range fractions {
 			t.Run(fmt.Sprintf("begins at %v, takes %v", offset, takes), func(t *testing.T) {
-				withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 					var j journal
 					b.onDeposit.Store(j.hook(takes, errOverdrawn))
 					elapse(time.Until(time.Now().Truncate(time.Second).Add(time.Second + offset)))
@@ -250,23 +250,6 @@ func TestStoreResolutionShortensNoBackoff(t *testing.T) {
 	}
 }
 
-// withQueues runs test on one host, once with a store that leases and once with one that only claims.
-func withQueues(t *testing.T, test func(t *testing.T, b *bank, s *faultyStore)) {
-	for _, name := range []string{"leases", "claims"} {
-		t.Run(name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
-				s := b.store.link()
-				if name == "leases" {
-					b.restart("n1", s)
-				} else {
-					b.restart("n1", claimOnlyStore{s})
-				}
-				test(t, b, s)
-			})
-		})
-	}
-}
-
 func TestAlarmDoesNotSpinWhileCommitsFail(t *testing.T) {
 	withQueues(t, func(t *testing.T, b *bank, s *faultyStore) {
 		var j journal
@@ -279,14 +262,14 @@ func TestAlarmDoesNotSpinWhileCommitsFail(t *testing.T) {
 		}
 		s.readOnly.Store(false)
 		elapse(time.Minute)
-		b.wantBalance("a", 1000)
+		b.wantBalance("a", alarmCredit)
 	})
 }
 
 // Most runs now rest on a commit that is failing, and so end in a conflict.
 func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 	const messages, callers = 10, 20
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		s := b.store.link()
 		s.refusal = 50 * time.Millisecond
 		b.restart("n1", s)
@@ -341,7 +324,7 @@ func TestDroppedAlarmStaysDropped(t *testing.T) {
 }
 
 func TestDroppedMessageThatWaitsDoesNotRun(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(time.Second, nil))
 		b.flood("src", "dst", 50)
@@ -363,7 +346,7 @@ func TestDroppedMessageThatWaitsDoesNotRun(t *testing.T) {
 }
 
 func TestRetryDuringAnAttemptEndsTheBackoff(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(3*time.Second, errOverdrawn))
 		b.flood("src", "dst", 1)
@@ -390,7 +373,7 @@ func (uncountableStore) Backlog(ctx context.Context, _ string) (entity.Backlog, 
 
 func TestSlowMeasurementOfTheBacklogDelaysNoAlarm(t *testing.T) {
 	const keys = 30
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.restart("n1", uncountableStore{b.store})
 		var j journal
 		b.onAlarm.Store(j.hook(0, nil))
@@ -421,6 +404,7 @@ func TestMessagesWorkWithoutLeases(t *testing.T) {
 }
 
 func TestBacklogsDelayNoOtherKey(t *testing.T) {
+	const backlog = 2000
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
@@ -436,8 +420,8 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 			return nil
 		}))
 		b.remind("dormant", 10*time.Second)
-		b.flood("src", "hot1", 2000)
-		b.flood("src", "hot2", 2000)
+		b.flood("src", "hot1", backlog)
+		b.flood("src", "hot2", backlog)
 		b.flood("src", "retried", 1)
 		elapse(20 * time.Second)
 
@@ -454,8 +438,8 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 		}
 		b.onDeposit.Store(nil)
 		elapse(time.Minute)
-		b.wantBalance("hot1", 2000)
-		b.wantBalance("hot2", 2000)
+		b.wantBalance("hot1", backlog)
+		b.wantBalance("hot2", backlog)
 	})
 }
 
@@ -506,17 +490,18 @@ func TestMaxDeliveriesLimitsConcurrentAlarms(t *testing.T) {
 }
 
 func TestKeysTakeTurnsAtMaxDeliveries(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
+	const backlog = 3000
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onAlarm.Store(j.hook(0, nil))
 		b.onDeposit.Store(new(journal).hook(10*time.Millisecond, nil))
-		b.flood("src", "hot", 3000)
+		b.flood("src", "hot", backlog)
 		b.remind("other", 3*time.Second)
 		elapse(time.Minute)
 		if runs := j.all(); len(runs) != 1 || runs[0].age > time.Second {
 			t.Errorf("got the runs %v of the alarm, want one that is at most 1s late", runs)
 		}
-		b.wantBalance("hot", 3000)
+		b.wantBalance("hot", backlog)
 	})
 }
 
@@ -592,7 +577,7 @@ func TestDeliveryIgnoresTheClockOfTheStore(t *testing.T) {
 }
 
 func checkClockOffset(t *testing.T, ahead time.Duration) {
-	withBank(t, 1, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 		b.restart("n1", offsetStore{b.store.Memory, ahead})
 		elapse(time.Minute) // the host measures the clock
 		var messages, alarms journal
@@ -615,7 +600,7 @@ func checkClockOffset(t *testing.T, ahead time.Duration) {
 }
 
 func TestRowsOfAKindWithoutHostAreReported(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		// An earlier release has left these rows.
 		_, err := b.store.Commit(t.Context(), entity.Commit{
 			Kind: "renamed", Key: "k", SetAlarm: true, Alarm: time.Now(),

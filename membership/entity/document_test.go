@@ -46,7 +46,7 @@ type documentBank struct {
 }
 
 func withDocumentBank(t *testing.T, k entity.Kind[account], test func(t *testing.T, b documentBank)) {
-	withBank(t, 2, true, k, func(t *testing.T, plain *bank) {
+	withBank(t, 2, storeMode, k, func(t *testing.T, plain *bank) {
 		b := documentBank{plain, new(atomic.Int64), entity.Admin{Kernel: plain.Node("n1").Kernel(), Node: "n1"}}
 		b.store.before(opCommit, b.constrain)
 		b.deployDocument(accountDocument)
@@ -112,9 +112,9 @@ func TestDocumentFollowsItsState(t *testing.T) {
 			t.Errorf("an unchanged document was written %d times", n)
 		}
 		elapse(5 * time.Second)
-		b.wantDocuments(documents{"k": "1005"})
+		b.wantDocuments(documents{"k": fmt.Sprint(5 + alarmCredit)})
 
-		b.deposit("k", hiddenBalance-1005, hiddenBalance)
+		b.deposit("k", hiddenBalance-(5+alarmCredit), hiddenBalance)
 		b.wantDocuments(nil)
 		b.store.failNext(func(func() error) error { return entity.ErrConflict })
 		b.deposit("k", -1, 99)
@@ -222,7 +222,7 @@ func TestRolloutToAStoreWritesDocuments(t *testing.T) {
 }
 
 func TestDocumentNeedsADocumentStore(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.hosts["n1"].Close()
 		b.kind.Document = accountDocument
 		for _, b.kind.Store = range []entity.Store{nil, struct{ entity.TxStore }{b.store}} {

@@ -37,7 +37,7 @@ func (b *dormantBank) intercept(ctx context.Context, op storeOp, run func() erro
 
 func withDormantBank(t *testing.T, k entity.Kind[account], test func(t *testing.T, b *dormantBank)) {
 	k.Idle = time.Second
-	withBank(t, 1, true, k, func(t *testing.T, bank *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, bank *bank) {
 		b := &dormantBank{bank: bank}
 		b.store.around(b.intercept)
 		b.addMember("n2") // for the operator, and as a second caller
@@ -230,10 +230,10 @@ func TestDormantRecordKeepsTheAlarm(t *testing.T) {
 
 		elapse(time.Minute)
 		b.awaitDormancy()
-		b.deposit("key", 1, 1007)
+		b.deposit("key", 1, 7+alarmCredit)
 		b.wantCounts(0, 1)
 		elapse(time.Hour)
-		b.wantBalance("key", 1007)
+		b.wantBalance("key", 7+alarmCredit)
 	})
 }
 
@@ -242,7 +242,7 @@ func TestStaleDormantRecordDoesNotCancelAnAlarm(t *testing.T) {
 		b.overwrite(&account{Balance: 100, Due: time.Now().Add(time.Minute)})
 		b.deposit("key", 1, 101)
 		elapse(2 * time.Minute)
-		b.wantBalance("key", 1101)
+		b.wantBalance("key", 101+alarmCredit)
 	})
 }
 

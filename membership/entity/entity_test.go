@@ -19,11 +19,11 @@ import (
 
 // inBothModes runs test on two hosts, with a key of n2 that n1 calls remotely.
 func inBothModes(t *testing.T, k entity.Kind[tally], test func(t *testing.T, f *fixture, key string)) {
-	for _, mode := range []string{"memory", "store"} {
-		if mode == "store" {
+	for _, m := range []mode{memoryMode, storeMode} {
+		if m == storeMode {
 			k.Store = storetest.NewMemory()
 		}
-		t.Run(mode, func(t *testing.T) {
+		t.Run(string(m), func(t *testing.T) {
 			withFixture(t, 2, k, func(t *testing.T, f *fixture) { test(t, f, f.keysOf("n2", 1)[0]) })
 		})
 	}

@@ -48,8 +48,8 @@ func addresses() entity.Kind[string] {
 
 func TestEraseLeavesNothingInTheStore(t *testing.T) {
 	// A direct erasure bypasses the hosts, which keep the key's state, and are running one of its messages.
-	for _, tt := range []struct{ adapted, direct bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
-		withDeployment(t, func(t *testing.T, d *deployment) {
+	for _, tt := range []struct{ adapted, direct bool }{{}, {adapted: true}, {direct: true}, {adapted: true, direct: true}} {
+		withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 			ctx, db := t.Context(), d.store.(*storetest.Memory)
 			if tt.adapted {
 				d.store = struct{ *storetest.Memory }{db}
@@ -97,12 +97,12 @@ func TestEraseLeavesNothingInTheStore(t *testing.T) {
 			if _, err := setAddress.CallWithID(ctx, d.nodes[0], "k", "id", erasedMarker); !errors.Is(err, genserver.ErrBadReply) {
 				t.Errorf("a repeated request got the error %v", err)
 			}
-		}, storeMode)
+		})
 	}
 }
 
 func TestDeleteErasesTheRepliesOfRequests(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		ctx := t.Context()
 		deploy(d, addresses())
 		_, err := setAddress.CallWithID(ctx, d.nodes[0], "k", "id", erasedMarker)
@@ -113,11 +113,11 @@ func TestDeleteErasesTheRepliesOfRequests(t *testing.T) {
 		if r, err := d.store.(entity.TxStore).Fetch(ctx, "plan", "k"); err != nil || bytes.Contains(r.Meta, []byte(erasedMarker)) {
 			t.Errorf("got the metadata %q, %v", r.Meta, err)
 		}
-	}, storeMode)
+	})
 }
 
 func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, memoryMode, func(t *testing.T, d *deployment) {
 		ctx := t.Context()
 		deploy(d, addresses())
 		d.must(d.Pause(ctx, "plan"))
@@ -141,12 +141,12 @@ func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
 				t.Errorf("key %s has the state %q, %v", key, s.State, err)
 			}
 		}
-	}, memoryMode)
+	})
 }
 
 // A pinned key has an alarm without a state, so its row outlasts the erasure.
 func TestEraseClearsReceiptsAndTheErrorOfAPinnedAlarm(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		ctx := t.Context()
 		k := addresses()
 		k.Pinned = []string{"k"}
@@ -165,14 +165,14 @@ func TestEraseClearsReceiptsAndTheErrorOfAPinnedAlarm(t *testing.T) {
 		if r, err := d.store.(entity.TxStore).Fetch(ctx, "plan", "k"); err != nil || bytes.Contains(r.Meta, []byte(erasedMarker)) {
 			t.Errorf("got the metadata %q, %v", r.Meta, err)
 		}
-	}, storeMode)
+	})
 }
 
 // The killed handler returns at once, and its answer races with that of the kill.
 func TestRemovedMessageDoesNotStartAgain(t *testing.T) {
 	const keys = 200
 	var runs atomic.Int64
-	withBank(t, 1, true, slowAccounts(&runs), func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, slowAccounts(&runs), func(t *testing.T, b *bank) {
 		for i := range keys {
 			key := "k" + strconv.Itoa(i)
 			b.succeed(slowDeposit.Enqueue(t.Context(), b.store, key, 30*time.Second))

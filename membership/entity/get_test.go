@@ -81,7 +81,7 @@ func TestGetActivatesNothing(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for i := 1; i < keys; i += 2 {
 			putState(t, b.store, "account", strconv.Itoa(i), account{Balance: 1})
 		}
@@ -224,7 +224,7 @@ func TestGetUpgrades(t *testing.T) {
 }
 
 func TestGetFails(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		withID := func(id string) *faultyStore {
 			s := newFaultyStore()
 			testenv.Must(s.Swap(t.Context(), ownKind, "id", 0, []byte(id)))

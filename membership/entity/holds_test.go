@@ -20,11 +20,7 @@ import (
 // These tests check that no write of another host wastes the run of a message or an alarm.
 
 // withSeparated runs test on the hosts n1 to n3, which share only their store. A statement takes 2 ms.
-func withSeparated(t *testing.T, test func(*testing.T, *bank)) {
-	withSeparatedKind(t, entity.Kind[account]{}, test)
-}
-
-func withSeparatedKind(t *testing.T, k entity.Kind[account], test func(*testing.T, *bank)) {
+func withSeparated(t *testing.T, k entity.Kind[account], test func(*testing.T, *bank)) {
 	withPaths(t, 1, k, func(t *testing.T, b *bank, s *faultyStore) {
 		b.kind.Store = s
 		b.hosts["n1"].Close() // a host learns at its start that it is a replica
@@ -185,7 +181,7 @@ func TestMessageFromMemoryWaitsForThePreviousOwner(t *testing.T) {
 
 func TestMessageFromMemoryRepeatsNoJobOfASeparatedReplica(t *testing.T) {
 	const backlog, work = 20, 2 * time.Second
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx, nodes := t.Context(), b.Nodes()
 		for _, node := range nodes {
 			testenv.Must(entity.Start(ctx, node, relayKind))
@@ -232,7 +228,7 @@ func TestUpcomingRowsHideNoHold(t *testing.T) {
 
 func TestSeparatedReplicasRunEachRowOnce(t *testing.T) {
 	const jobs, updates = 10, 150
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(2*time.Second, nil))
 		b.onAlarm.Store(j.hook(2*time.Second, nil))
@@ -242,14 +238,14 @@ func TestSeparatedReplicasRunEachRowOnce(t *testing.T) {
 		elapse(15 * time.Second)
 		b.queuedRows(0)
 		j.wantFirstAttempts(t, jobs+1)
-		b.wantBalance("k", jobs+updates+1000)
+		b.wantBalance("k", jobs+updates+alarmCredit)
 	})
 }
 
 // Each replica keeps the key active, with a state that the others replace.
 func TestSeparatedReplicaRunsNoMessageOnAStaleState(t *testing.T) {
 	const jobs = 9
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		for range jobs {
@@ -264,7 +260,7 @@ func TestSeparatedReplicaRunsNoMessageOnAStaleState(t *testing.T) {
 // The update takes longer than the key rests between two jobs.
 func TestSlowUpdateDoesNotStarveBehindASeparatedBacklog(t *testing.T) {
 	const jobs = 60
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		var j journal
 		b.onDeposit.Store(j.hook(time.Second, nil))
@@ -287,7 +283,7 @@ func TestSlowUpdateDoesNotStarveBehindASeparatedBacklog(t *testing.T) {
 // Each rest between two jobs has slow updates, which lose to the quick ones and return.
 func TestLosingSlowUpdatesStarveNoQuickOnes(t *testing.T) {
 	const jobs = 20
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		var j journal
 		b.onDeposit.Store(j.hook(3*time.Second, nil))
@@ -316,7 +312,7 @@ func TestLosingSlowUpdatesStarveNoQuickOnes(t *testing.T) {
 }
 
 func TestRowThatWaitsForTheRateHoldsNoKey(t *testing.T) {
-	withSeparatedKind(t, entity.Kind[account]{MaxRate: 0.1}, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{MaxRate: 0.1}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
@@ -328,7 +324,7 @@ func TestRowThatWaitsForTheRateHoldsNoKey(t *testing.T) {
 
 func TestSeparatedReplicasUseTheirWholeRate(t *testing.T) {
 	for _, rate := range []int{2, 10, 30} {
-		withSeparatedKind(t, entity.Kind[account]{MaxRate: float64(rate)}, func(t *testing.T, b *bank) {
+		withSeparated(t, entity.Kind[account]{MaxRate: float64(rate)}, func(t *testing.T, b *bank) {
 			var j journal
 			b.onDeposit.Store(j.hook(time.Second, nil))
 			for i := range 12 * rate {
@@ -345,7 +341,7 @@ func TestSeparatedReplicasUseTheirWholeRate(t *testing.T) {
 
 // The quick jobs make each replica lease a reserve, which then waits behind a long job.
 func TestRowThatWaitsForASlotHoldsNoKey(t *testing.T) {
-	withSeparatedKind(t, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		b.onDeposit.Store(new(func(tx *accountTx) error {
 			elapse(10 * time.Millisecond)
@@ -380,7 +376,7 @@ func (b *bank) startLongJob() *membership.Cluster {
 }
 
 func TestCallThatTimesOutBehindAHoldNamesIt(t *testing.T) {
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		other := b.startLongJob()
 		for i := range 20 { // the deadline meets each step of an attempt
 			err := b.update(b.within(time.Second+time.Duration(i)*time.Millisecond), other, "k")
@@ -396,7 +392,7 @@ func TestCallThatTimesOutBehindAHoldNamesIt(t *testing.T) {
 
 // Each replica but the operator's is busy with a long call of the key, behind which the leased message waits.
 func TestErasedMessageDoesNotStartAtASeparatedReplica(t *testing.T) {
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.scripts.Store(script("long"), func(context.Context, *accountTx) ([]byte, error) {

@@ -41,7 +41,7 @@ func (b *bank) closeHosts() {
 }
 
 func TestParkedErrorsOutlastAllHostsAndACopy(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
 		b.failByKey()
 		b.spread(50)
 		b.remind("alarm", time.Second)
@@ -85,7 +85,7 @@ func TestErrorsAreListedBehindANewWrapper(t *testing.T) {
 	}
 	for name, wrap := range wrappers {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
 				b.failByKey()
 				b.spread(3)
 				b.remind("alarm", time.Second)
@@ -114,7 +114,7 @@ func TestErrorsAreListedBehindANewWrapper(t *testing.T) {
 
 // The sender makes the only attempt, and the host that parks the row never sees its error.
 func TestParkedErrorOfAnotherKindsAttemptIsKept(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		b.failByKey()
 		b.addSender()("dst")
 		elapse(30 * time.Second)
@@ -123,7 +123,7 @@ func TestParkedErrorOfAnotherKindsAttemptIsKept(t *testing.T) {
 }
 
 func TestParkedErrorsReachASlowAndFailingStore(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
 		repaired := time.Now().Add(30 * time.Second)
 		slow := b.store.link().before(opCommit, func(_ context.Context, op storeOp) error {
 			if !strings.HasPrefix(op.key, "errors/") {

@@ -17,7 +17,7 @@ func TestBriefOutageKeepsTheResultOfALongJob(t *testing.T) {
 		"reply lost":   loseReply,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				var runs, writes atomic.Int64
 				b.onDeposit.Store(new(func(*accountTx) error {
 					runs.Add(1)

@@ -18,7 +18,7 @@ import (
 
 // withMemoryBank runs test on three hosts in memory mode. The key from is on n2, and to is on n3.
 func withMemoryBank(t *testing.T, k entity.Kind[account], test func(t *testing.T, b *bank, from, to string)) {
-	withBank(t, 3, false, k, func(t *testing.T, b *bank) { test(t, b, b.keyOf("n2"), b.keyOf("n3")) })
+	withBank(t, 3, memoryMode, k, func(t *testing.T, b *bank) { test(t, b, b.keyOf("n2"), b.keyOf("n3")) })
 }
 
 // sendDeposits makes the key from send n deposits of 1.
@@ -212,24 +212,24 @@ func TestMessageInDoubtIsRepeatedOnlyAfterADrain(t *testing.T) {
 		change   func(*bank)
 		repeated bool
 	}{
-		{"drain and restart", func(b *bank) { b.drain("n3"); restart(b, "n3") }, true},
-		{"drain and exit", func(b *bank) { b.drain("n3"); b.Node("n3").Close() }, true},
-		{"drain and kill", func(b *bank) { b.drain("n3"); b.Kill("n3") }, true},
-		{"rolling restart", func(b *bank) {
+		{name: "drain and restart", repeated: true, change: func(b *bank) { b.drain("n3"); restart(b, "n3") }},
+		{name: "drain and exit", repeated: true, change: func(b *bank) { b.drain("n3"); b.Node("n3").Close() }},
+		{name: "drain and kill", repeated: true, change: func(b *bank) { b.drain("n3"); b.Kill("n3") }},
+		{name: "rolling restart", repeated: true, change: func(b *bank) {
 			for _, id := range []string{"n3", "n1"} {
 				b.drain(id)
 				restart(b, id)
 			}
-		}, true},
-		{"crash", func(b *bank) { restart(b, "n3") }, false},
-		{"crash after a resume", func(b *bank) {
+		}},
+		{name: "crash", repeated: false, change: func(b *bank) { restart(b, "n3") }},
+		{name: "crash after a resume", repeated: false, change: func(b *bank) {
 			b.drain("n3")
 			if err := b.hosts["n3"].Resume(b.t.Context()); err != nil {
 				b.t.Fatal(err)
 			}
 			elapse(time.Second)
 			restart(b, "n3")
-		}, false},
+		}},
 	}
 	for _, tt := range tests {
 		for _, arrives := range []bool{false, true} {
@@ -290,7 +290,7 @@ func TestMessageInDoubtWaitsForTheSuccessorOfADrainedHost(t *testing.T) {
 }
 
 func TestMessageInDoubtIsNotRepeatedWhenAReplacementDrains(t *testing.T) {
-	withBank(t, 4, false, entity.Kind[account]{FailoverDelay: -1}, func(t *testing.T, b *bank) {
+	withBank(t, 4, memoryMode, entity.Kind[account]{FailoverDelay: -1}, func(t *testing.T, b *bank) {
 		from, to, log := b.keyOf("n2"), b.keyOf("n3"), b.keyOf("n1")
 		b.Kill("n4") // the sender cannot rule out that n4 remembers a drain
 		elapse(30 * time.Second)
@@ -356,7 +356,7 @@ func TestDrainHandsOverUndeliveredMessages(t *testing.T) {
 
 // The sender repeats the parcel after its timeout, while the receiver already delivers the messages.
 func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
-	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		from, to := b.keyOf("n2"), b.keyOf("n1")
 		b.drain("n3") // a parcel may go to any host, and only the replies of n1 will be late
 		b.deposit(to, 1, 1)
@@ -385,7 +385,7 @@ func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
 }
 
 func TestDrainOfTheLastHostWaitsForItsMessages(t *testing.T) {
-	withBank(t, 2, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.drain("n2")
 		_, err := b.run("from", func(_ context.Context, tx *accountTx) ([]byte, error) {
 			entity.Method[int, int]{Kind: "gone", Name: "m"}.Send(tx, "k", 1)
@@ -402,7 +402,7 @@ func TestDrainOfTheLastHostWaitsForItsMessages(t *testing.T) {
 }
 
 func TestDrainOfTheLastHostEndsTheBackoffOfItsMessages(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var healthy, done atomic.Bool
 		work := entity.Method[int, int]{Kind: "worker", Name: "work"}
 		workers := entity.Kind[int]{Name: work.Kind, Handlers: []entity.Handler[int]{

@@ -94,7 +94,7 @@ func TestRequestsMustFit(t *testing.T) {
 }
 
 func TestStartChecksHandlersAndStores(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.hosts["n2"].Close()
 		good := b.kind.Handlers[0]
 		for name, change := range map[string]func(*entity.Kind[account]){
@@ -116,7 +116,7 @@ func TestStartChecksHandlersAndStores(t *testing.T) {
 }
 
 func TestQueuedCallsShareACommitAndWaitForIt(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit("hot", 1, 1)
 		b.store.delay = 10 * time.Millisecond
 		b.store.commits.Store(0)
@@ -160,7 +160,7 @@ func TestCallCommitsOnceThroughFaults(t *testing.T) {
 		"silence after the commit": func(b *bank, commit func() error) error { b.Partition("n2"); return commit() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				key := b.keyOf("n2")
 				b.deposit(key, 1, 1)
 				b.store.delay = 10 * time.Millisecond
@@ -183,7 +183,7 @@ func TestCallCommitsOnceThroughFaults(t *testing.T) {
 
 // The first attempt's write is still on its way when the second attempt is refused.
 func TestRefusedCallNeverCommits(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var late func() error
 		b.store.failNext(func(commit func() error) error { late = commit; return io.ErrUnexpectedEOF })
 		_, err := b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -199,7 +199,7 @@ func TestRefusedCallNeverCommits(t *testing.T) {
 }
 
 func TestRepeatedCallIsAnsweredAfterANewWrite(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for size, want := range map[int]error{10: nil, 300 << 10: genserver.ErrBadReply} {
 			b.store.commits.Store(0)
 			b.store.failNext(loseReply)
@@ -233,7 +233,7 @@ func TestCallInDoubtHasAnUnknownOutcome(t *testing.T) {
 }
 
 func TestOverloadedMethodShedsLoad(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		slow := func(*accountTx) error { elapse(5 * time.Millisecond); return nil }
 		b.onDeposit.Store(&slow)
 		b.store.delay = 10 * time.Millisecond
@@ -313,8 +313,11 @@ func TestEventsAndMethodsShareAState(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if elapse(61 * time.Second); b.stored()["a"] != 1040 {
-			t.Errorf("got the balance %d, want 1040", b.stored()["a"])
+
+		// Each caller has added 2, and the alarm that the events have set runs once.
+		elapse(61 * time.Second)
+		if got, want := b.stored()["a"], 20*2+alarmCredit; got != want {
+			t.Errorf("got the balance %d, want %d", got, want)
 		}
 	})
 }
@@ -330,7 +333,7 @@ func TestStatesMustFitOrBeUpgraded(t *testing.T) {
 		err := decode(&old)
 		return account{Balance: old.Cents}, err
 	}
-	withBank(t, 1, true, entity.Kind[account]{Upgrade: upgrade}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Upgrade: upgrade}, func(t *testing.T, b *bank) {
 		for key, state := range map[string]any{"older": older{7}, "newer": newer{1, 2}, "unset": newer{3, 0}, "repaired": "garbage"} {
 			data, _ := wire.AppendBody(nil, state, nil)
 			if _, err := b.store.Swap(t.Context(), "account", key, 0, data); err != nil {
@@ -416,7 +419,7 @@ func TestWatchesAreBounded(t *testing.T) {
 }
 
 func TestScanInMemoryMode(t *testing.T) {
-	withBank(t, 3, false, entity.Kind[account]{MaxActive: 5}, func(t *testing.T, b *bank) {
+	withBank(t, 3, memoryMode, entity.Kind[account]{MaxActive: 5}, func(t *testing.T, b *bank) {
 		for i := range 60 {
 			b.deposit(strings.Repeat("k", i+1), i+1, i+1)
 		}
@@ -456,7 +459,7 @@ func TestWatchOfATimeDependentViewDoesNotSpin(t *testing.T) {
 		elapse(time.Millisecond) // lets the fake clock advance
 		return time.Until(a.Due), nil
 	})}}
-	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
 		b.remind("a", time.Hour)
 		n := 0
 		for _, err := range left.Watch(b.within(2*time.Second), b.Node("n1"), "a", struct{}{}) {
@@ -472,7 +475,7 @@ func TestWatchOfATimeDependentViewDoesNotSpin(t *testing.T) {
 }
 
 func TestWatchSurvivesABurstOfCalls(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxQueue: 16}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxQueue: 16}, func(t *testing.T, b *bank) {
 		b.store.delay = 5 * time.Millisecond
 		ctx := b.within(10 * time.Second)
 		var wg sync.WaitGroup
@@ -511,7 +514,7 @@ func TestKilledMethodIsRolledBack(t *testing.T) {
 }
 
 func TestOneStalledCommitFailsNoLaterCall(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.store.delay = 5 * time.Millisecond
 		b.store.failNext(func(commit func() error) error { elapse(9 * time.Second); return commit() })
 		deposit.Call(b.within(time.Minute), b.Node("n1"), "a", 1)
@@ -543,7 +546,7 @@ func TestSlowCommitsOfMethodsDoNotShedPeeks(t *testing.T) {
 		})
 		return nil
 	}}
-	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
 		const deposits = 20
 		b.store.delay = 200 * time.Millisecond
 		for i := range deposits {

@@ -33,15 +33,15 @@ func TestAlarmSurvivesDormancyAndMoves(t *testing.T) {
 		elapse(30*time.Second + 600*time.Millisecond)
 		balances := b.stored()
 		for i := range 20 {
-			if got := balances[strconv.Itoa(i)]; got != 1000 {
-				t.Errorf("key %d has the balance %d, want 1000", i, got)
+			if got := balances[strconv.Itoa(i)]; got != alarmCredit {
+				t.Errorf("key %d has the balance %d, want %d", i, got, alarmCredit)
 			}
 		}
 	})
 }
 
 func TestAlarmSurvivesACrashAndARolloutToAStore(t *testing.T) {
-	withBank(t, 2, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		key := b.keyOf("n2")
 		b.remind(key, time.Minute)
 		b.kind.Store = storetest.NewMemory()
@@ -51,8 +51,8 @@ func TestAlarmSurvivesACrashAndARolloutToAStore(t *testing.T) {
 			b.start(b.Node(id))
 		}
 		b.Kill("n2")
-		if elapse(time.Minute + time.Second); b.stored()[key] != 1000 {
-			t.Errorf("got the balances %v, want 1000", b.stored())
+		if elapse(time.Minute + time.Second); b.stored()[key] != alarmCredit {
+			t.Errorf("got the balances %v, want %d", b.stored(), alarmCredit)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestFailedAlarmBacksOff(t *testing.T) {
 		b.wantBalance("a", 0)
 		b.onAlarm.Store(nil)
 		elapse(time.Minute)
-		if b.wantBalance("a", 1000); b.hosts["n1"].Stats().LateAlarms != 0 {
+		if b.wantBalance("a", alarmCredit); b.hosts["n1"].Stats().LateAlarms != 0 {
 			t.Error("the alarm still counts as late")
 		}
 	})
@@ -114,21 +114,21 @@ func TestPinnedKeyWithAlarmsIsASingleton(t *testing.T) {
 }
 
 func TestLoadingSchedulesAMissingAlarm(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 		data, _ := wire.AppendBody(nil, account{Due: time.Now().Add(time.Minute)}, nil)
 		if _, err := b.store.Swap(t.Context(), "account", "a", 0, data); err != nil {
 			t.Fatal(err)
 		}
 		b.wantBalance("a", 0)
-		if elapse(61 * time.Second); b.stored()["a"] != 1000 {
-			t.Errorf("got the balances %v, want 1000", b.stored())
+		if elapse(61 * time.Second); b.stored()["a"] != alarmCredit {
+			t.Errorf("got the balances %v, want %d", b.stored(), alarmCredit)
 		}
 	})
 }
 
 // The row is due, as if the store's clock were ahead.
 func TestEarlyClaimCommitsNothing(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.remind("a", time.Minute)
 		r, _ := b.store.Fetch(t.Context(), "account", "a")
 		if _, err := b.store.Commit(t.Context(), entity.Commit{
@@ -141,7 +141,7 @@ func TestEarlyClaimCommitsNothing(t *testing.T) {
 			t.Errorf("%d commits before the alarm was due", b.store.commits.Load())
 		}
 		elapse(2 * time.Second)
-		b.wantBalance("a", 1000)
+		b.wantBalance("a", alarmCredit)
 	})
 }
 
@@ -174,7 +174,7 @@ func TestMessageTakesEffectOnce(t *testing.T) {
 }
 
 func TestMessageOutlivesItsSenderAndALostCommit(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		from, to := b.keyOf("n2"), b.keyOf("n1")
 		b.deposit(from, 10, 10)
 		b.store.failNext(func(commit func() error) error {
@@ -209,14 +209,14 @@ func TestStuckReceiverDelaysNoOtherKey(t *testing.T) {
 		b.pay("a", "b", 1)
 		b.remind("b", 0)
 		elapse(time.Second)
-		if b.wantBalance("b", 1001); b.hosts["n1"].Stats().Messages != entity.MaxMessages {
+		if b.wantBalance("b", 1+alarmCredit); b.hosts["n1"].Stats().Messages != entity.MaxMessages {
 			t.Errorf("got the statistics %+v, want %d messages", b.hosts["n1"].Stats(), entity.MaxMessages)
 		}
 	})
 }
 
 func TestPendingMessagesInMemoryAreBoundedAndDrained(t *testing.T) {
-	withBank(t, 2, false, entity.Kind[account]{MaxQueue: 4}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{MaxQueue: 4}, func(t *testing.T, b *bank) {
 		from := b.keyOf("n2")
 		b.deposit(from, 10, 10)
 		refuse := func(*accountTx) error { return errOverdrawn }
@@ -237,7 +237,7 @@ func TestPendingMessagesInMemoryAreBoundedAndDrained(t *testing.T) {
 }
 
 func TestBacklogOfOneKeyDrainsWithoutPause(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const n = 400
 		b.onDeposit.Store(new(func(*accountTx) error { elapse(time.Second); return nil }))
 		began := time.Now()
@@ -274,7 +274,7 @@ func TestBacklogDoesNotStarveCalls(t *testing.T) {
 }
 
 func TestBacklogInMemoryIsNotLost(t *testing.T) {
-	withBank(t, 2, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.onDeposit.Store(new(func(*accountTx) error { elapse(time.Second); return nil }))
 		dst := b.keyOf("n2")
 		b.run(b.keyOf("n1"), func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -308,7 +308,7 @@ func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
 		}
 		return 0, nil
 	})}}
-	withBank(t, 1, false, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, k, func(t *testing.T, b *bank) {
 		b.deposit("a", 5, 5)
 		if _, err := spread.Call(t.Context(), b.Node("n1"), "r", 4); err != nil {
 			t.Fatal(err)
@@ -321,7 +321,7 @@ func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
 }
 
 func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.remind("a", time.Minute)
 		all := b.kind.Handlers
 		b.hosts["n1"].Close()
@@ -332,7 +332,7 @@ func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
 		b.kind.Handlers = all
 		b.start(b.Node("n1"))
 		elapse(5 * time.Minute)
-		if got := b.stored()["a"]; got != 1001 {
+		if got := b.stored()["a"]; got != 1+alarmCredit {
 			t.Errorf("balance %d: the alarm never ran", got)
 		}
 	})
@@ -340,7 +340,7 @@ func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
 
 func TestUndeliverableMessageIsCounted(t *testing.T) {
 	for _, name := range []string{"memory", "other store", "memory, started later"} {
-		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 			m := entity.Method[int, int]{Kind: "other", Name: "m"}
 			k := entity.Kind[account]{Name: "other", Handlers: []entity.Handler[account]{entity.Handle(m, func(context.Context, *accountTx, int) (int, error) { return 0, nil })}}
 			if name == "other store" {
@@ -382,7 +382,8 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 }
 
 func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	const messages = 1000
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var runs atomic.Int64
 		b.onDeposit.Store(new(func(*accountTx) error {
 			if n := runs.Add(1); n > 300 && n <= 310 {
@@ -393,39 +394,40 @@ func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
 			return nil
 		}))
 		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
-			for range 1000 {
+			for range messages {
 				deposit.Send(tx, "dst", 1)
 			}
 			return nil, nil
 		})
 		elapse(15 * time.Minute)
-		if got := b.stored()["dst"]; got != 1000 {
-			t.Errorf("%d of 1000 messages took effect; %d pending", got, b.hosts["n1"].Stats().Messages)
+		if got := b.stored()["dst"]; got != messages {
+			t.Errorf("%d of %d messages took effect; %d pending", got, messages, b.hosts["n1"].Stats().Messages)
 		}
 	})
 }
 
 func TestMessagesShareTheCommitsOfASlowStore(t *testing.T) {
+	const messages = 1000
 	for _, d := range []time.Duration{5, 60, 150, 600} {
 		t.Run(d.String(), func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				b.store.delay = d * time.Millisecond
 				b.onDeposit.Store(new(func(*accountTx) error { elapse(10 * time.Microsecond); return nil }))
 				b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
-					for range 1000 {
+					for range messages {
 						deposit.Send(tx, "dst", 1)
 					}
 					return nil, nil
 				})
 				began := time.Now()
-				for b.stored()["dst"] < 1000 && time.Since(began) < 15*time.Minute {
+				for b.stored()["dst"] < messages && time.Since(began) < 15*time.Minute {
 					elapse(b.store.delay)
 				}
-				if got := b.stored()["dst"]; got != 1000 {
-					t.Errorf("commits of %v: %d of 1000 messages took effect", b.store.delay, got)
+				if got := b.stored()["dst"]; got != messages {
+					t.Errorf("commits of %v: %d of %d messages took effect", b.store.delay, got, messages)
 				}
 				if b.store.commits.Load() > 100 {
-					t.Errorf("commits of %v: 1000 messages took %v and %d commits", b.store.delay, time.Since(began), b.store.commits.Load())
+					t.Errorf("commits of %v: %d messages took %v and %d commits", b.store.delay, messages, time.Since(began), b.store.commits.Load())
 				}
 			})
 		})
@@ -434,7 +436,7 @@ func TestMessagesShareTheCommitsOfASlowStore(t *testing.T) {
 
 // Runs vary between 600 and about 720. Stale copies that are not dropped cause over 1,000.
 func TestBacklogFollowsItsReceiver(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.store.delay = 50 * time.Millisecond
 		var runs atomic.Int64
 		b.onDeposit.Store(new(func(*accountTx) error { runs.Add(1); elapse(20 * time.Millisecond); return nil }))

@@ -29,7 +29,7 @@ func slowPages(ctx context.Context, op storeOp, run func() error) error {
 }
 
 func TestScanWithoutAStoreOutlastsItsHosts(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const keys = 2500
 		b.fillStore(keys, "\xa0")
 		b.hosts["n1"].Close()
@@ -60,7 +60,7 @@ func TestScanWithoutAStoreOutlastsItsHosts(t *testing.T) {
 }
 
 func TestScanWithoutAStoreNamesTheObstacle(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.restart("n1", claimOnlyStore{b.store})
 		for name, want := range map[string]error{"account": entity.ErrConfig, "other": entity.ErrNoHost} {
 			var last error
@@ -92,7 +92,7 @@ func (b *bank) deleteKey(key string) {
 }
 
 func TestPurgeRemovesOnlyOldDeletedKeys(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{Idle: 24 * time.Hour}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Idle: 24 * time.Hour}, func(t *testing.T, b *bank) {
 		const unused = 2100
 		b.fillStore(unused, "")
 		b.restart("n1", b.store.link().around(slowPages))
@@ -126,7 +126,7 @@ func TestUnsafePurgeIsRefused(t *testing.T) {
 			b.t.Errorf("%s: got error %v, want %v", why, err, want)
 		}
 	}
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		wantRefusal(b, "a short age", time.Minute, transport.ErrBadRequest)
 		b.restart("n1", claimOnlyStore{b.store})
 		wantRefusal(b, "no Purger", 0, entity.ErrConfig)
@@ -135,7 +135,7 @@ func TestUnsafePurgeIsRefused(t *testing.T) {
 		b.restart("n1", nil)
 		wantRefusal(b, "memory mode", 0, entity.ErrConfig)
 	})
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.kind.Handlers = nil
 		b.kind.Init = func(context.Context, *entity.Entity[account]) error { return nil }
 		b.restart("n2", b.store)

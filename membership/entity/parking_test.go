@@ -153,7 +153,7 @@ func TestParkedRowsOutlastADrainAndAreNoBacklog(t *testing.T) {
 		}
 		elapse(15 * time.Second)
 		b.wantBalance("dst", 1)
-		b.wantBalance(key, 1000)
+		b.wantBalance(key, alarmCredit)
 	})
 }
 
@@ -169,12 +169,12 @@ func TestNewTimeReplacesAParkedAlarm(t *testing.T) {
 		b.wantBalance("k", 1)
 		b.remind("k", time.Second)
 		elapse(2 * time.Second)
-		b.wantBalance("k", 1001)
+		b.wantBalance("k", 1+alarmCredit)
 	})
 }
 
 func TestMaxAttemptsIsChecked(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.hosts["n1"].Close()
 		for limit, s := range map[int]entity.Store{-1: b.store, 3: claimOnlyStore{b.store}} {
 			k := b.kind
@@ -269,13 +269,13 @@ func (c *crashingBank) supervise(d time.Duration) {
 func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 	for _, guilty := range []string{"message", "alarm"} {
 		t.Run(guilty, func(t *testing.T) {
-			withBank(t, 2, true, entity.Kind[account]{MaxAttempts: 4}, func(t *testing.T, b *bank) {
+			withBank(t, 2, storeMode, entity.Kind[account]{MaxAttempts: 4}, func(t *testing.T, b *bank) {
 				const count = 40
 				c := newCrashingBank(b)
 				poison := b.keyOf("n2")
 				var repaired atomic.Bool
 				hook := new(func(tx *accountTx) error {
-					if tx.Key() == poison && tx.State.Balance >= 1000 && !repaired.Load() {
+					if tx.Key() == poison && tx.State.Balance >= alarmCredit && !repaired.Load() {
 						elapse(500 * time.Millisecond)
 						c.links["n2"].Load().cut.Store(true)
 					} else if tx.Attempt() != 1 {
@@ -291,7 +291,7 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 					b.remind(poison, time.Second)
 				} else {
 					b.run(poison, func(_ context.Context, tx *accountTx) ([]byte, error) {
-						deposit.Send(tx, poison, 1000)
+						deposit.Send(tx, poison, alarmCredit)
 						return nil, nil
 					})
 				}
@@ -307,7 +307,7 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 				repaired.Store(true)
 				b.operator("n1").RetryAll(t.Context(), "account")
 				elapse(5 * time.Second)
-				b.wantBalance(poison, 1001)
+				b.wantBalance(poison, 1+alarmCredit)
 			})
 		})
 	}
@@ -317,18 +317,18 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 func TestWorkResumesSoonAfterOneCrash(t *testing.T) {
 	for _, failures := range []int{0, 11} {
 		t.Run(strconv.Itoa(failures)+" failures", func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{MaxAttempts: failures + 1}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: failures + 1}, func(t *testing.T, b *bank) {
 				const count, takes = 100, 25 * time.Second
 				c := newCrashingBank(b)
 				var before, after journal
 				b.onDeposit.Store(before.hook(takes, nil))
-				b.pause(true)
+				b.pause()
 				b.enqueueEach(1, b.keysOwnedBy("n1", "k", count)...)
 				for _, row := range b.queuedRows(count) {
 					_, err := b.store.Reschedule(t.Context(), []entity.QueueChange{{ID: row.ID, Attempts: failures}})
 					b.succeed(err)
 				}
-				b.pause(false)
+				b.resume()
 				before.await(t, count, 5*time.Second)
 
 				b.onDeposit.Store(after.hook(takes, nil))
@@ -348,7 +348,7 @@ func TestWorkResumesSoonAfterOneCrash(t *testing.T) {
 
 // No row is guilty by itself, but the host runs out of memory when more than four run at once.
 func TestJobsThatCrashTheirHostTogetherFinish(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count, fit = 20, 4
 		c := newCrashingBank(b)
 		var running sync.Map // from the link of a process to the number of its handlers
@@ -406,7 +406,7 @@ func (s *coincidentStore) Reschedule(ctx context.Context, changes []entity.Queue
 }
 
 func TestBackoffIsNotMistakenForACrash(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		s := &coincidentStore{faultyStore: b.store.adapter()}
 		b.restart("n1", s)
 		s.done.Store(false) // the host has checked the store's leases
@@ -421,7 +421,7 @@ func TestBackoffIsNotMistakenForACrash(t *testing.T) {
 }
 
 func TestCrashOfTheReceiverChargesNoMessage(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(3*time.Second, nil))
 		dst := b.keyOf("n3")
@@ -438,7 +438,7 @@ func TestCrashOfTheReceiverChargesNoMessage(t *testing.T) {
 
 // An outage of the store lets leases expire too, but their holders have not crashed.
 func TestOutageOfTheStoreMakesNoSuspects(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count = 100
 		c := newCrashingBank(b)
 		var j journal
@@ -476,7 +476,7 @@ func TestLostRepliesToLeasesAreNoCrashes(t *testing.T) {
 	for source, send := range sources {
 		for path, connect := range paths {
 			t.Run(source+","+path, func(t *testing.T) {
-				withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+				withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 					const losses = 6 // more than the crashes that park a row
 					s := connect(b.store)
 					b.restart("n1", s)
@@ -506,13 +506,18 @@ func (b *bank) hasLeasedRow(ctx context.Context) bool {
 	return err == nil && slices.ContainsFunc(rows, func(m entity.Message) bool { return m.Kind == "account" && m.Attempts > 0 })
 }
 
-func (b *bank) pause(paused bool) {
+// pause pauses the messages and alarms of all accounts, as an operator does.
+func (b *bank) pause() {
 	b.t.Helper()
-	change := entity.Admin.Resume
-	if paused {
-		change = entity.Admin.Pause
+	if err := b.operator("n1").Pause(b.within(time.Minute), "account"); err != nil {
+		b.t.Fatal(err)
 	}
-	if err := change(b.operator("n1"), b.within(time.Minute), "account"); err != nil {
+}
+
+// resume resumes the messages and alarms of all accounts, as an operator does.
+func (b *bank) resume() {
+	b.t.Helper()
+	if err := b.operator("n1").Resume(b.within(time.Minute), "account"); err != nil {
 		b.t.Fatal(err)
 	}
 }
@@ -526,7 +531,7 @@ func TestPauseHoldsMessagesAndAlarmsThroughARollout(t *testing.T) {
 		send := b.addSender()
 		b.flood("src", "running", 5)
 		elapse(time.Second)
-		b.pause(true)
+		b.pause()
 
 		b.spread(count)
 		send("other")
@@ -544,34 +549,34 @@ func TestPauseHoldsMessagesAndAlarmsThroughARollout(t *testing.T) {
 			t.Fatalf("got the runs %v, want only the one that began before the pause", runs)
 		}
 
-		b.pause(false)
+		b.resume()
 		elapse(25 * time.Second)
 		for i := range count {
 			b.wantBalance("k"+strconv.Itoa(i), 1)
 		}
-		for key, want := range map[string]int{"running": 5, "other": 1, "alarm": 1000} {
+		for key, want := range map[string]int{"running": 5, "other": 1, "alarm": alarmCredit} {
 			b.wantBalance(key, want)
 		}
 	})
 }
 
 func TestPauseWorksWithoutLeases(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.restart("n1", claimOnlyStore{b.store})
-		b.pause(true)
+		b.pause()
 		b.flood("src", "dst", 1)
 		b.remind("dst", time.Second)
 		elapse(5 * time.Minute)
 		b.wantBalance("dst", 0)
-		b.pause(false)
+		b.resume()
 		elapse(2 * time.Second)
-		b.wantBalance("dst", 1001)
+		b.wantBalance("dst", 1+alarmCredit)
 	})
 }
 
 func TestHostThatMissedAResumptionFollows(t *testing.T) {
 	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		b.pause(true)
+		b.pause()
 		b.Partition("n2")
 		elapse(15 * time.Second)
 		if err := b.operator("n1").Resume(b.within(time.Minute), "account"); !errors.Is(err, entity.ErrIncomplete) {
@@ -588,12 +593,12 @@ func TestHostThatMissedAResumptionFollows(t *testing.T) {
 }
 
 func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		b.onDeposit.Store(new(func(*accountTx) error { return errOverdrawn }))
 		b.flood("src", "parked", 1)
 		elapse(time.Second)
 		b.onDeposit.Store(nil)
-		b.pause(true)
+		b.pause()
 		b.flood("src", "waiting", 1)
 		b.hosts["n1"].Close()
 		elapse(time.Second)
@@ -606,7 +611,7 @@ func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
 		b.restart("n1", to)
 		elapse(time.Minute)
 		b.wantBalance("waiting", 0)
-		b.pause(false)
+		b.resume()
 		elapse(time.Minute)
 		b.wantBalance("waiting", 1)
 		if rows := b.parkedRows("account"); len(rows) != 1 || rows[0].Key != "parked" {
@@ -617,7 +622,7 @@ func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
 
 // The new host gets no request, and reads the store before the pause is written.
 func TestPauseReachesAHostThatStartsMeanwhile(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.drain("n2")
 		b.hosts["n2"].Close()
 		b.store.around(func(ctx context.Context, op storeOp, run func() error) error {
@@ -653,7 +658,7 @@ func TestPauseNeedsHandlers(t *testing.T) {
 
 // The rows that wait for a turn are leased, and so are suspects of every crash.
 func TestCrashesBehindARateChargeOnlyTheGuiltyRow(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{MaxRate: 0.5, MaxAttempts: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxRate: 0.5, MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		const poison = "k10"
 		c := newCrashingBank(b)
 		b.onDeposit.Store(new(func(tx *accountTx) error {
@@ -675,7 +680,7 @@ func TestCrashesBehindARateChargeOnlyTheGuiltyRow(t *testing.T) {
 
 // A pause is an operator's first answer to a crash loop, and clears no suspect.
 func TestSuspectsRunOneAtATimeAfterAPause(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const takes = 10 * time.Second
 		c := newCrashingBank(b)
 		var before, after journal
@@ -774,7 +779,7 @@ func TestRetryAfterKeepsTheAttemptsAndTheBackoff(t *testing.T) {
 }
 
 func TestDelayedMessageWaitsThroughARetryAndAPause(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		// The second time is that of a parked row.
 		for _, at := range []time.Time{time.Now().Add(time.Minute), time.Now().AddDate(250, 0, 0)} {
 			if err := deposit.EnqueueAt(t.Context(), b.store.Memory, "k", 5, at); err != nil {
@@ -786,10 +791,10 @@ func TestDelayedMessageWaitsThroughARetryAndAPause(t *testing.T) {
 		}
 		elapse(20 * time.Second)
 		b.wantPending(0)
-		b.pause(true)
+		b.pause()
 		elapse(time.Minute)
 		b.wantBalance("k", 0)
-		b.pause(false)
+		b.resume()
 		elapse(20 * time.Second)
 		b.wantBalance("k", 5)
 	})

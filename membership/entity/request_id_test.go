@@ -36,7 +36,7 @@ func TestRepeatedRequestGetsTheFirstReply(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				key := b.keyOf("n3")
 				b.depositWithID("n1", key, "\x00\xff", 5, 5, nil)
 				b.deposit(key, 1, 6)
@@ -50,7 +50,7 @@ func TestRepeatedRequestGetsTheFirstReply(t *testing.T) {
 }
 
 func TestScopeOfARequestID(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 10 * time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: 10 * time.Minute}, func(t *testing.T, b *bank) {
 		b.depositWithID("n1", "a", "", 1, 1, nil)
 		b.depositWithID("n1", "a", "", 1, 2, nil)
 		b.depositWithID("n1", "a", "id", 1, 3, nil)
@@ -66,7 +66,7 @@ func TestScopeOfARequestID(t *testing.T) {
 }
 
 func TestConcurrentRepetitionsOfASlowRequestOutlastADrain(t *testing.T) {
-	withBank(t, 3, true, entity.Kind[account]{Timeout: time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{Timeout: time.Minute}, func(t *testing.T, b *bank) {
 		key := b.keyOf("n3")
 		b.onDeposit.Store(new(func(*accountTx) error { elapse(30 * time.Second); return nil }))
 		var callers sync.WaitGroup
@@ -85,7 +85,7 @@ func TestConcurrentRepetitionsOfASlowRequestOutlastADrain(t *testing.T) {
 }
 
 func TestRefusedRequestIsReportedAndNotKept(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.depositWithID("n1", "k", "id", -5, 0, errOverdrawn)
 		b.deposit("k", 8, 8)
 		elapse(time.Minute)
@@ -96,7 +96,7 @@ func TestRefusedRequestIsReportedAndNotKept(t *testing.T) {
 
 // A caller that is refused must not find later that an earlier caller's attempt has committed.
 func TestRefusalFencesTheWriteOfAnEarlierCaller(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ids := make(chan string, 10)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -127,7 +127,7 @@ func TestRefusalFencesTheWriteOfAnEarlierCaller(t *testing.T) {
 }
 
 func TestRequestOutlivesItsDeletedKeyAndIsThenErased(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 10 * time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: 10 * time.Minute}, func(t *testing.T, b *bank) {
 		secret := []byte("the door code is 0000")
 		b.deposit("k", 1, 1)
 		b.scripts.Store(script("close"), func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -150,7 +150,7 @@ func TestRequestOutlivesItsDeletedKeyAndIsThenErased(t *testing.T) {
 }
 
 func TestRequestIDNeedsAStore(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.depositWithID("n1", "k", "id", 5, 0, entity.ErrNoStore)
 		b.wantBalance("k", 0)
 	})
@@ -158,7 +158,7 @@ func TestRequestIDNeedsAStore(t *testing.T) {
 
 // The entity's server is replaced by one that admits calls as earlier releases do, and ignores request IDs.
 func TestOldHostRefusesARequestID(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		type oldInvocation struct {
 			Store string `cbor:"8,keyasint,omitempty"`
 		}

@@ -82,7 +82,7 @@ func (b *bank) echoWithID(id string, data []byte, wantErr error) {
 }
 
 func TestRequestIDsHaveAFlatCost(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		reads := b.countOps(opReadRequests)
 		b.depositMany("k", 1, 2100)
 		b.reopen(b.store)
@@ -103,7 +103,7 @@ func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
 		"reply lost": loseReply,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				b.depositMany("k", 1, 31)
 				var repetition sync.WaitGroup
 				b.store.failNext(func(commit func() error) error {
@@ -121,7 +121,7 @@ func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
 }
 
 func TestHostsDeleteExpiredRequestIDs(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 3 * time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: 3 * time.Minute}, func(t *testing.T, b *bank) {
 		b.depositMany("k", 1, 1200)
 		elapse(3*time.Minute - time.Second)
 		b.wantRequestRows("k", 1200)
@@ -137,7 +137,7 @@ func TestHostsDeleteExpiredRequestIDs(t *testing.T) {
 }
 
 func TestShorterKeepRequestsAppliesToTheTable(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.depositMany("k", 1, 16)
 		elapse(time.Minute)
 		b.depositMany("k", 17, 32)
@@ -149,7 +149,7 @@ func TestShorterKeepRequestsAppliesToTheTable(t *testing.T) {
 }
 
 func TestRequestIDsMoveOnlyAfterUpgradeStore(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.succeed(b.store.DeleteRows(t.Context(), entity.Rows{Records: []entity.StoredRecord{{Kind: ownKind, Key: "format"}}}))
 		b.reopen(b.store)
 		b.depositMany("k", 1, 2000)
@@ -168,7 +168,7 @@ func TestRequestIDsMoveOnlyAfterUpgradeStore(t *testing.T) {
 }
 
 func TestWrapperAddsNoRequestRowsAndIgnoresNone(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.depositMany("k", 1, 16)
 		b.reopen(struct{ *storetest.Memory }{b.store.Memory})
 		b.depositMany("k", 1, 40)
@@ -202,7 +202,7 @@ func (s keyPrefixer) Commit(ctx context.Context, c entity.Commit) (uint64, error
 }
 
 func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
 		secret := []byte("the door code is 0000")
 		b.scripts.Store(script("s"), func(context.Context, *accountTx) ([]byte, error) { return secret, nil })
 		_, err := runScript.CallWithID(t.Context(), b.Node("n1"), "tenant/k", "s", "s")
@@ -226,7 +226,7 @@ func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
 
 func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 	for _, erase := range []func(entity.Admin, context.Context, string, string) (bool, error){entity.Admin.Erase, entity.Admin.Delete} {
-		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 			secret := []byte("the door code is 0000")
 			b.deposit("k", 1, 1)
 			for n := range 640 {
@@ -250,7 +250,7 @@ func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 
 // The statement of an erasure can reach the database after the key has moved, and has reused an expired ID.
 func TestLateErasureSparesAReusedRequestID(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: 10 * time.Second}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: 10 * time.Second}, func(t *testing.T, b *bank) {
 		b.depositMany("k", 1, 16)
 		elapse(11 * time.Second)
 		late := make(chan func() error, 1)
@@ -276,7 +276,7 @@ func TestLateErasureSparesAReusedRequestID(t *testing.T) {
 }
 
 func TestCopyStoreKeepsRequestRows(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		large := make([]byte, 900<<10)
 		b.depositMany("k", 1, 600)
 		for _, id := range strings.Fields("a b c d e f") {
@@ -306,7 +306,7 @@ type exportedStore interface {
 }
 
 func TestCopyStorePutsRequestRowsIntoTheRecordsOfAForeignStore(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
 		const wideKeys = 24 // whose replies fill more than one page
 		reply := make([]byte, 200<<10)
 		b.scripts.Store(script("wide"), func(context.Context, *accountTx) ([]byte, error) { return reply, nil })
@@ -341,7 +341,7 @@ func TestCopyStorePutsRequestRowsIntoTheRecordsOfAForeignStore(t *testing.T) {
 }
 
 func TestCopyStoreNamesAKeyWithTooManyRequestsForAForeignStore(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.depositMany("busy", 1, 2001)
 		b.hosts["n1"].Close()
 		c := entity.CopyConfig{From: b.store, To: foreignStore{storetest.NewMemory()}}
@@ -361,7 +361,7 @@ func TestCopyStoreNamesAKeyWithTooManyRequestsForAForeignStore(t *testing.T) {
 }
 
 func TestExportHasTheRequestRowsOfItsStates(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx, a := t.Context(), b.localAdmin()
 		large := make([]byte, 600<<10)
 		for _, id := range strings.Fields("a b c") {
@@ -397,7 +397,7 @@ func TestExportHasTheRequestRowsOfItsStates(t *testing.T) {
 }
 
 func TestEnqueuedRequestRunsOnce(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx := t.Context()
 		var items []entity.EnqueueItem[int]
 		for n := range 100 {

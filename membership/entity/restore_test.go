@@ -99,7 +99,7 @@ func (d *deployment) finishBilling(ids *lineLog) []string {
 }
 
 func TestWorkKeepsItsIDsAfterARestore(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		var ids lineLog
 		d.beginBilling(&ids)
 		backup := d.backUp()
@@ -112,11 +112,11 @@ func TestWorkKeepsItsIDsAfterARestore(t *testing.T) {
 		if !slices.Equal(first, d.finishBilling(&ids)) {
 			t.Error("the work ran with other IDs")
 		}
-	}, storeMode)
+	})
 }
 
 func TestUpgradeStore(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		ctx := t.Context()
 		_, err := d.store.Swap(ctx, ownKind, "id", 0, []byte("AAAAAAAA")) // as an earlier release has left it
 		d.must(err)
@@ -147,7 +147,7 @@ func TestUpgradeStore(t *testing.T) {
 				t.Errorf("StoreFormat was %q, and UpgradeStore = %t, %v, want %t", before, changed, err, want)
 			}
 		}
-	}, storeMode)
+	})
 }
 
 // export returns the items that restore the kind.
@@ -175,7 +175,7 @@ func (d *deployment) restore(items []entity.Item[any], want error) {
 }
 
 func TestWholeExportRestoresWorkOnce(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		var ids lineLog
 		repeat := func() {
 			_, err := chargePlan.CallWithID(t.Context(), d.nodes[0], "stateless", "id", 0)
@@ -204,11 +204,11 @@ func TestWholeExportRestoresWorkOnce(t *testing.T) {
 		}
 		d.restore(messages, entity.ErrExists)
 		d.restore([]entity.Item[any]{{Key: "another", State: messages[0].State}}, entity.ErrBadState)
-	}, storeMode)
+	})
 }
 
 func TestExportOfStatesKeepsTheIDsOfAlarms(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		var ids lineLog
 		d.beginBilling(&ids)
 		items, err := d.export(entity.ExportOptions{})
@@ -221,11 +221,11 @@ func TestExportOfStatesKeepsTheIDsOfAlarms(t *testing.T) {
 		if len(again) != 12*5 || slices.ContainsFunc(again, func(id string) bool { return !slices.Contains(first, id) }) {
 			t.Errorf("got %d runs, want 60 with their earlier IDs", len(again))
 		}
-	}, storeMode)
+	})
 }
 
 func TestWholeExportWaitsForARunningHandler(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		deploy(d, timetables(1, func(int) error { elapse(30 * time.Second); return nil }))
 		d.setTime("k", 0, 0)
 		elapse(time.Second)
@@ -235,5 +235,5 @@ func TestWholeExportWaitsForARunningHandler(t *testing.T) {
 		}
 		_, err := d.export(entity.ExportOptions{Pending: true})
 		d.must(err)
-	}, storeMode)
+	})
 }

@@ -11,7 +11,7 @@ import (
 
 // The rollback comes after the rewrite has checked the hosts, and before its next batch.
 func TestRewriteThatMeetsARollbackRetiresNoAlarm(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		var runs alarmRuns
 		deploy(d, timetables(2, runs.count))
 		d.setTime("a", 1, time.Minute)
@@ -24,5 +24,5 @@ func TestRewriteThatMeetsARollbackRetiresNoAlarm(t *testing.T) {
 		deploy(d, timetables(2, runs.count))
 		elapse(2 * time.Minute)
 		runs.want(t, 0, 2)
-	}, storeMode)
+	})
 }

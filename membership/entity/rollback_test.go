@@ -51,24 +51,28 @@ func (j *lineLog) take(word string) []string {
 	return slices.DeleteFunc(lines, func(line string) bool { return !strings.Contains(line, word) })
 }
 
-// withDeployment runs test in each of the given modes.
-func withDeployment(t *testing.T, test func(*testing.T, *deployment), modes ...mode) {
-	for _, m := range modes {
-		t.Run(string(m), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				d := &deployment{t: t}
-				if m == storeMode {
-					d.store = storetest.NewMemory()
-				}
-				d.nodes = clustertest.Config{Node: func(c *membership.Config) {
-					c.Dir = ""
-					c.Logger = slog.New(slog.NewTextHandler(&d.log, nil))
-				}}.New(t, 2).Nodes()
-				d.Admin = entity.Admin{Kernel: d.nodes[0].Kernel(), Node: d.nodes[0].ID()}
-				test(t, d)
-			})
+// withDeployment runs test on two nodes that host nothing yet.
+func withDeployment(t *testing.T, m mode, test func(*testing.T, *deployment)) {
+	t.Run(string(m), func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			d := &deployment{t: t}
+			if m == storeMode {
+				d.store = storetest.NewMemory()
+			}
+			d.nodes = clustertest.Config{Node: func(c *membership.Config) {
+				c.Dir = ""
+				c.Logger = slog.New(slog.NewTextHandler(&d.log, nil))
+			}}.New(t, 2).Nodes()
+			d.Admin = entity.Admin{Kernel: d.nodes[0].Kernel(), Node: d.nodes[0].ID()}
+			test(t, d)
 		})
-	}
+	})
+}
+
+// withDeployments runs test in both modes.
+func withDeployments(t *testing.T, test func(*testing.T, *deployment)) {
+	withDeployment(t, memoryMode, test)
+	withDeployment(t, storeMode, test)
 }
 
 // deploy replaces the running release of the kind "plan".
@@ -155,7 +159,7 @@ func (r *alarmRuns) want(t *testing.T, first, second int) {
 
 func TestRollbackKeepsAnUndeclaredAlarm(t *testing.T) {
 	for declared := range 2 {
-		withDeployment(t, func(t *testing.T, d *deployment) {
+		withDeployments(t, func(t *testing.T, d *deployment) {
 			var runs alarmRuns
 			deploy(d, timetables(2, runs.count))
 			for _, key := range []string{"idle", "written", "set", "deleted"} {
@@ -174,12 +178,12 @@ func TestRollbackKeepsAnUndeclaredAlarm(t *testing.T) {
 			deploy(d, timetables(2, runs.count))
 			elapse(time.Minute)
 			runs.want(t, 1, 3)
-		}, memoryMode, storeMode)
+		})
 	}
 }
 
 func TestRewriteSchedulesAndRetiresAlarms(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployments(t, func(t *testing.T, d *deployment) {
 		var runs alarmRuns
 		deploy(d, timetables(1, runs.count))
 		d.setTime("new", 1, 10*time.Second)
@@ -195,11 +199,11 @@ func TestRewriteSchedulesAndRetiresAlarms(t *testing.T) {
 		if lines := d.log.take("does not declare"); len(lines) > 0 {
 			t.Errorf("the alarm was not retired: %q", lines)
 		}
-	}, memoryMode, storeMode)
+	})
 }
 
 func TestPostponedAlarmYieldsToAnother(t *testing.T) {
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployments(t, func(t *testing.T, d *deployment) {
 		var runs alarmRuns
 		k := timetables(2, func(index int) error {
 			if runs[index].Add(1) <= 3 && index == 0 {
@@ -220,7 +224,7 @@ func TestPostponedAlarmYieldsToAnother(t *testing.T) {
 		runs.want(t, 3, 3)
 		elapse(40 * time.Second)
 		runs.want(t, 6, 3)
-	}, memoryMode, storeMode)
+	})
 }
 
 func TestUpgradeSeesAZeroField(t *testing.T) {
@@ -236,7 +240,7 @@ func TestUpgradeSeesAZeroField(t *testing.T) {
 		current
 		Extra int
 	}
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		k := entity.Kind[current]{Init: func(context.Context, *entity.Entity[current]) error { return nil }}
 		k.Upgrade = func(_ string, decode func(any) error) (current, error) {
 			var old earlier
@@ -258,12 +262,12 @@ func TestUpgradeSeesAZeroField(t *testing.T) {
 				t.Errorf("got %+v, %v", item, err)
 			}
 		}
-	}, storeMode)
+	})
 }
 
 func TestInitKindWarnsOnceOfEachDroppedField(t *testing.T) {
 	type visits struct{ N int }
-	withDeployment(t, func(t *testing.T, d *deployment) {
+	withDeployments(t, func(t *testing.T, d *deployment) {
 		deploy(d, entity.Kind[visits]{Init: func(_ context.Context, e *entity.Entity[visits]) error {
 			entity.Update(e, "visit", func(context.Context, *visits, int) (int, error) { return 0, nil })
 			return nil
@@ -276,7 +280,7 @@ func TestInitKindWarnsOnceOfEachDroppedField(t *testing.T) {
 		if lines := d.log.take("field=$."); len(lines) != 2 {
 			t.Errorf("got the warnings %q, want one for Credit and one for Debit", lines)
 		}
-	}, memoryMode, storeMode)
+	})
 }
 
 func TestSuccessorSharesRequestIDs(t *testing.T) {
@@ -285,7 +289,7 @@ func TestSuccessorSharesRequestIDs(t *testing.T) {
 		tx.State.Balance += n
 		return tx.State.Balance, nil
 	})
-	withBank(t, 1, true, entity.Kind[account]{Handlers: []entity.Handler[account]{handler}}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Handlers: []entity.Handler[account]{handler}}, func(t *testing.T, b *bank) {
 		for i, step := range []struct {
 			method entity.Method[int, int]
 			id     string

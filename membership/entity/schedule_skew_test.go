@@ -42,7 +42,7 @@ func TestSchedulesOfSkewedLoadsAreNearlyIdeal(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			l := &skewedLoad{rand: r, slots: []int{2, 4, 8}[r.IntN(3)], hosts: make(map[string][]*skewedKey)}
 			k := entity.Kind[account]{MaxDeliveries: l.slots, Handlers: []entity.Handler[account]{entity.Handle(runSkewed, l.handle)}}
-			withBank(t, 2+r.IntN(3), true, k, func(t *testing.T, b *bank) {
+			withBank(t, 2+r.IntN(3), storeMode, k, func(t *testing.T, b *bank) {
 				l.bank = b
 				for i, n := range b.Nodes() {
 					b.restart(n.ID(), pathOf(t, seed).link(t, b.store, i))

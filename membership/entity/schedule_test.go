@@ -60,15 +60,6 @@ var scheduleVariants = [11]variant{
 	{bothModels, storeMode},
 }
 
-// A queuePath is the way in which the hosts of a schedule reach the queue.
-type queuePath string
-
-const (
-	nativePath  queuePath = "native"
-	adapterPath queuePath = "adapter"
-	mixedPath   queuePath = "mixed" // every other host uses the adapter, as just after a migration
-)
-
 func pathOf(t *testing.T, seed uint64) queuePath {
 	paths := [7]queuePath{nativePath, nativePath, nativePath, adapterPath, mixedPath, adapterPath, nativePath}
 	p := cmp.Or(queuePath(*onlyPath), paths[seed%uint64(len(paths))])

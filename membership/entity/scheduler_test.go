@@ -24,28 +24,6 @@ import (
 
 // These tests check the guarantees of the scheduler, natively and through the adapter.
 
-// withPaths runs test on both paths. The hosts share the link that it receives.
-func withPaths(t *testing.T, hosts int, k entity.Kind[account], test func(*testing.T, *bank, *faultyStore)) {
-	for _, path := range []string{"native", "adapter"} {
-		t.Run(path, func(t *testing.T) {
-			withBank(t, hosts, true, k, func(t *testing.T, b *bank) {
-				s := b.store.link()
-				s.adapted = path == "adapter"
-				for id := range b.hosts {
-					b.restart(id, s)
-				}
-				defer func() {
-					for _, node := range b.Nodes() {
-						node.Close()
-					}
-					elapse(time.Hour) // the running handlers end
-				}()
-				test(t, b, s)
-			})
-		})
-	}
-}
-
 // enqueueEach adds n deposits of 1 for each key.
 func (b *bank) enqueueEach(n int, keys ...string) {
 	b.t.Helper()
@@ -243,7 +221,7 @@ func TestStatusDecidesTheAgeAndRetryAll(t *testing.T) {
 }
 
 func TestLastErrorSurvivesACrash(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		link := b.store.link()
 		b.restart("n1", link)
 		b.onDeposit.Store(new(journal).hook(0, errors.New("no\x00paper")))
@@ -281,7 +259,7 @@ func TestOwnerIsWoken(t *testing.T) {
 
 func TestDistantStoreKeepsTheSlotsBusy(t *testing.T) {
 	const limit, rounds = 96, 20
-	withBank(t, 1, true, entity.Kind[account]{MaxDeliveries: limit}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxDeliveries: limit}, func(t *testing.T, b *bank) {
 		s := b.store.link()
 		b.restart("n1", s)
 		s.latency.Store(int64(60 * time.Millisecond))
@@ -341,19 +319,19 @@ func (s *rowLockingStore) Reschedule(ctx context.Context, changes []entity.Queue
 
 func TestLockedRowsTakeNoTurns(t *testing.T) {
 	const locked = 10
-	withBank(t, 1, true, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
 		s := &rowLockingStore{faultyStore: b.store.adapter()}
 		b.restart("n1", s)
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
-		b.pause(true)
+		b.pause()
 		b.enqueueEach(1, b.keysOwnedBy("n1", "k", locked)...)
 		for _, row := range b.queuedRows(locked) {
 			s.locked.Store(row.ID, true)
 		}
 		elapse(time.Second)
 		b.enqueueEach(1, "free")
-		b.pause(false)
+		b.resume()
 		j.await(t, 1, time.Second)
 		elapse(time.Minute)
 		if n := s.changes.Load(); n > 60*locked {
@@ -367,7 +345,7 @@ func TestLockedRowsTakeNoTurns(t *testing.T) {
 // That layout has another hash than the positions of rows.
 func TestBacklogSurvivesAChangeToTheJavaScriptLayout(t *testing.T) {
 	const jobs = 60
-	withBank(t, 3, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
+	withBank(t, 3, storeMode, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.fanOut("k", jobs)
@@ -410,7 +388,7 @@ func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {
 	const jobs = 20
 	for _, place := range []int{0, jobs / 2, jobs} {
 		t.Run(strconv.Itoa(place), func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
 				c := newCrashingBank(b)
 				b.onDeposit.Store(new(func(tx *accountTx) error {
 					if tx.Key() == "poison" {
@@ -438,7 +416,7 @@ func TestLatePoisonIsFoundByHalving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	withBank(t, 1, true, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
 		const jobs = 16
 		c := newCrashingBank(b)
 		b.onDeposit.Store(new(func(tx *accountTx) error {
@@ -492,7 +470,7 @@ func TestIdleKeyStartsBesideManyBacklogs(t *testing.T) {
 
 // After a restart no row is recent, and the host knows none of the backlogs.
 func TestOldRowsOfIdleKeysStartBesideManyBacklogs(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(time.Minute, nil))
 		busy, idle := b.keysOwnedBy("n1", "busy", testenv.Size(100, 200, 1000)), b.keysOwnedBy("n1", "idle", 10)

@@ -40,12 +40,14 @@ func (b *bank) wantActiveEntities(want int) {
 	}
 }
 
-func (b *bank) wantRecord(key string, want bool) {
+// hasRecord reports whether the store has a version of key, with or without a state.
+func (b *bank) hasRecord(key string) bool {
 	b.t.Helper()
 	r, err := b.store.Memory.Fetch(b.t.Context(), "account", key)
-	if got := r.Version > 0; got != want || err != nil {
-		b.t.Errorf("key %s has a record: %v, with error %v; want %v", key, got, err, want)
+	if err != nil {
+		b.t.Fatal(err)
 	}
+	return r.Version > 0
 }
 
 func TestStatelessJobsLeaveNothing(t *testing.T) {
@@ -59,7 +61,9 @@ func TestStatelessJobsLeaveNothing(t *testing.T) {
 		b.wantBalance("sum", jobs)
 		b.wantActiveEntities(1)
 		for i := range jobs {
-			b.wantRecord(strconv.Itoa(i), s.adapted)
+			if got, want := b.hasRecord(strconv.Itoa(i)), s.adapted; got != want {
+				t.Errorf("key %s has a record: got %t, want %t", strconv.Itoa(i), got, want)
+			}
 		}
 	})
 }
@@ -82,7 +86,9 @@ func TestStatelessKeyInRegularUse(t *testing.T) {
 		b.enqueueEach(1, "job")
 		elapse(time.Minute)
 		b.wantBalance("sum", 23)
-		b.wantRecord("job", s.adapted)
+		if got, want := b.hasRecord("job"), s.adapted; got != want {
+			t.Errorf("the job left a record: got %t, want %t", got, want)
+		}
 
 		b.onDeposit.Store(nil)
 		b.enqueueEach(1, "job")
@@ -93,7 +99,7 @@ func TestStatelessKeyInRegularUse(t *testing.T) {
 
 // A host of an earlier release can deliver a message that the key's owner has taken too.
 func TestStatelessJobRecognizesALateCopy(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var runs atomic.Int64
 		b.runJobs(func(*accountTx) { runs.Add(1) })
 		if err := deposit.EnqueueAt(t.Context(), b.store, "job", 1, time.Now().Add(time.Second)); err != nil {
@@ -129,13 +135,15 @@ func (s auditingStore) Commit(ctx context.Context, c entity.Commit) (uint64, err
 }
 
 func TestStatelessJobHasAVersionInAWrapper(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.restart("n1", auditingStore{b.store.Memory, t})
 		b.runJobs(func(*accountTx) {})
 		b.enqueueEach(3, "job")
 		elapse(5 * time.Second)
 		b.wantBalance("sum", 3)
-		b.wantRecord("job", true)
+		if !b.hasRecord("job") {
+			t.Error("the job left no record, want one")
+		}
 	})
 }
 
@@ -168,11 +176,13 @@ func TestStatelessJobWithARequestID(t *testing.T) {
 
 func TestStatelessEntityWithInitStaysActive(t *testing.T) {
 	k := entity.Kind[account]{Init: func(context.Context, *entity.Entity[account]) error { return nil }}
-	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
 		b.runJobs(func(*accountTx) {})
 		b.enqueueEach(1, "job")
 		elapse(5 * time.Second)
 		b.wantActiveEntities(2)
-		b.wantRecord("job", false)
+		if b.hasRecord("job") {
+			t.Error("the job left a record, want none")
+		}
 	})
 }

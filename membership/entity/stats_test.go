@@ -53,7 +53,7 @@ func TestStatsShowAFullMailboxAtOnce(t *testing.T) {
 func TestStatsShowAnUnfinishedHandoff(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		a, b := f.Nodes()[0].ID(), f.Nodes()[1].ID()
-		want := func(when string, settling bool) {
+		wantSettling := func(when string, settling bool) {
 			t.Helper()
 			for _, id := range []string{a, b} {
 				if got := f.host(id).Stats().Settling; got != settling {
@@ -64,12 +64,12 @@ func TestStatsShowAnUnfinishedHandoff(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { f.call(a, f.keysOf(b, 1)[0], "sleep", 3000) })
 		elapse(time.Second)
-		want("before the drain", false)
+		wantSettling("before the drain", false)
 		wg.Go(func() { f.drain(b) })
 		elapse(time.Second)
-		want("while a handler delays the drain", true)
+		wantSettling("while a handler delays the drain", true)
 		wg.Wait()
 		elapse(time.Second)
-		want("after the drain", false)
+		wantSettling("after the drain", false)
 	})
 }

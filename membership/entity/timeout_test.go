@@ -16,8 +16,8 @@ import (
 // longJob returns the duration of a handler that outlasts every default limit.
 func longJob() time.Duration { return testenv.Size(6*time.Minute, time.Hour, time.Hour) }
 
-// withTimeout returns k with a Timeout.
-func withTimeout(k entity.Kind[account], d time.Duration) entity.Kind[account] {
+// limitedTo returns k with a Timeout.
+func limitedTo(k entity.Kind[account], d time.Duration) entity.Kind[account] {
 	k.Timeout = d
 	return k
 }
@@ -78,7 +78,7 @@ func TestLongHandlerRunsOnce(t *testing.T) {
 		for during, event := range events {
 			t.Run(what+"/"+during, func(t *testing.T) {
 				var runs atomic.Int64
-				withBanks(t, 3, withTimeout(slowAccounts(&runs), job+time.Minute), func(t *testing.T, b *bank) {
+				withBanks(t, 3, limitedTo(slowAccounts(&runs), job+time.Minute), func(t *testing.T, b *bank) {
 					runs.Store(0)
 					key := b.keyOf("n3")
 					start(b, key)
@@ -109,7 +109,7 @@ func TestLongAlarmRunsOnceThroughAJoin(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(job + 10*time.Second)
-		b.wantBalance(key, 1000)
+		b.wantBalance(key, alarmCredit)
 		if runs.Load() != 1 {
 			t.Errorf("the alarm ran %d times, want once", runs.Load())
 		}
@@ -118,7 +118,7 @@ func TestLongAlarmRunsOnceThroughAJoin(t *testing.T) {
 
 func TestDeadlineOfAnOperatorsDrainKillsNoHandler(t *testing.T) {
 	var runs atomic.Int64
-	withBanks(t, 2, withTimeout(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
+	withBanks(t, 2, limitedTo(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
 		runs.Store(0)
 		key := b.keyOf("n2")
 		b.change(b.keyOf("n1"), func(tx *accountTx) { slowDeposit.Send(tx, key, time.Minute) })
@@ -134,7 +134,7 @@ func TestDeadlineOfAnOperatorsDrainKillsNoHandler(t *testing.T) {
 
 func TestStoredMessageOutlivesItsSender(t *testing.T) {
 	var runs atomic.Int64
-	withBank(t, 2, true, withTimeout(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, limitedTo(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
 		key := b.keyOf("n1")
 		b.change(b.keyOf("n2"), func(tx *accountTx) { slowDeposit.Send(tx, key, 2*time.Minute) })
 		elapse(10 * time.Second)
@@ -157,7 +157,7 @@ func TestErrorNamesTheLimit(t *testing.T) {
 		})
 	})
 	t.Run("Timeout of a call", func(t *testing.T) {
-		withBanks(t, 2, withTimeout(slowAccounts(new(atomic.Int64)), 20*time.Second), func(t *testing.T, b *bank) {
+		withBanks(t, 2, limitedTo(slowAccounts(new(atomic.Int64)), 20*time.Second), func(t *testing.T, b *bank) {
 			for _, ctx := range []context.Context{t.Context(), b.within(time.Hour)} {
 				_, err := slowDeposit.Call(ctx, b.Node("n1"), b.keyOf("n2"), time.Minute)
 				wantText(t, err, "Kind.Timeout of 20s")
@@ -228,7 +228,7 @@ func TestBlockedRunsDoNotPileUp(t *testing.T) {
 
 func TestMessageThatADrainKillsRunsAtTheNextOwner(t *testing.T) {
 	var runs atomic.Int64
-	withBanks(t, 2, withTimeout(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
+	withBanks(t, 2, limitedTo(slowAccounts(&runs), time.Hour), func(t *testing.T, b *bank) {
 		runs.Store(0)
 		key := b.keyOf("n2")
 		b.change(b.keyOf("n1"), func(tx *accountTx) { slowDeposit.Send(tx, key, 5*time.Minute) })
@@ -298,9 +298,9 @@ func TestOperatorCancelsAStuckHandlerOfAMovingKey(t *testing.T) {
 }
 
 func TestInvalidTimeoutIsRefused(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for _, d := range []time.Duration{-1, 31 * 24 * time.Hour} {
-			_, err := entity.Start(t.Context(), b.Node("n1"), withTimeout(b.kind, d))
+			_, err := entity.Start(t.Context(), b.Node("n1"), limitedTo(b.kind, d))
 			wantText(t, err, "Timeout", entity.ErrConfig.Error())
 		}
 	})

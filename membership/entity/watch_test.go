@@ -16,7 +16,7 @@ import (
 
 func TestIdleWatchesBeyondMaxActiveEvictNothing(t *testing.T) {
 	const watches = 40
-	withBank(t, 1, true, entity.Kind[account]{MaxActive: 2}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxActive: 2}, func(t *testing.T, b *bank) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for i := range watches {
@@ -113,7 +113,7 @@ func TestWatchEndsWithoutAReply(t *testing.T) {
 		hung:                            3 * time.Minute,
 		{Kind: "unhosted", Name: "any"}: 90 * time.Second,
 	}
-	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
 		for view, limit := range limits {
 			began := time.Now()
 			var last error
@@ -131,7 +131,7 @@ func TestWatchEndsWithoutAReply(t *testing.T) {
 func TestWatchFollowsSeparatedReplicas(t *testing.T) {
 	for _, noticed := range []bool{true, false} {
 		t.Run(fmt.Sprint("noticed=", noticed), func(t *testing.T) {
-			withSeparated(t, func(t *testing.T, b *bank) {
+			withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if !noticed {
@@ -164,7 +164,7 @@ func TestIdleWatchesOfASeparatedReplicaOnlyCheckVersions(t *testing.T) {
 			return 0, nil
 		}),
 	}}
-	withSeparatedKind(t, k, func(t *testing.T, b *bank) {
+	withSeparated(t, k, func(t *testing.T, b *bank) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for i := range keys * watchesPerKey {

@@ -56,7 +56,7 @@ func TestOnlyAMajorityContinuesAfterASplit(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		for _, tt := range []struct{ hosts, moved int }{{3, 1}, {8, 3}} {
 			t.Run(fmt.Sprint(tt.moved, " of ", tt.hosts), func(t *testing.T) {
-				withMovableLinks(t, m, tt.hosts, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+				withLinks(t, adapterPath, m, tt.hosts, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 					other := f.copyOfStore()
 					for i := range tt.moved {
 						f.links[fmt.Sprint("n", i+1)].target.Store(other)
@@ -81,7 +81,7 @@ func TestOnlyAMajorityContinuesAfterASplit(t *testing.T) {
 }
 
 func TestOutvotedHostDoesNotTakeOver(t *testing.T) {
-	withMovableLinks(t, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		other := f.copyOfStore()
 		f.links["n1"].target.Store(other)
 		elapse(2 * time.Minute)
@@ -98,7 +98,7 @@ func TestOutvotedHostDoesNotTakeOver(t *testing.T) {
 }
 
 func TestTieStopsBothSides(t *testing.T) {
-	withMovableLinks(t, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		other := f.copyOfStore()
 		f.links["n2"].target.Store(other)
 		f.awaitSplitReport(2 * time.Minute)
@@ -135,7 +135,7 @@ func TestReconnectionPromptsTheCheckForACopy(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withMovableLinks(t, initModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, adapterPath, initModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				l := &reconnectingLink{storeLink: f.link("n2", f.store)}
 				f.kind.Store = l
 				f.start(f.member("n2"))
@@ -150,7 +150,7 @@ func TestReconnectionPromptsTheCheckForACopy(t *testing.T) {
 }
 
 func TestLoneHostRefusesAStoreWithAnotherID(t *testing.T) {
-	withMovableLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		other := storetest.NewMemory()
 		other.Swap(t.Context(), "$store", "id", 0, []byte("ABCDEFGH"))
 		f.links["n1"].target.Store(other)
@@ -161,7 +161,7 @@ func TestLoneHostRefusesAStoreWithAnotherID(t *testing.T) {
 
 func TestCopyStoreSealsItsSource(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
-		withLinks(t, m, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, m, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			f.link("n1", f.store)
 			f.kind.Store = f.store
 			f.start(f.Add("n1"))
@@ -270,7 +270,7 @@ func TestStatesOfACopyDoNotOutlastTheFence(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		for name, idle := range map[string]time.Duration{"active": time.Hour, "dormant": time.Second} {
 			t.Run(name, func(t *testing.T) {
-				withMovableLinks(t, m, 2, entity.Kind[tally]{Idle: idle}, func(t *testing.T, f *linkedFixture) {
+				withLinks(t, adapterPath, m, 2, entity.Kind[tally]{Idle: idle}, func(t *testing.T, f *linkedFixture) {
 					inc := f.caller("inc", 0)
 					f.briefSplit(inc, f.caller("pad", padding), inc)
 					eachSplitKey(func(key string) {
@@ -311,7 +311,7 @@ func (f *linkedFixture) wantOneMessage(key string) {
 
 func TestMessageThatACopyConsumedRunsOnTheOriginal(t *testing.T) {
 	var accepting atomic.Bool
-	withMovableLinks(t, methodModel, 2, selfSending(&accepting), func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 2, selfSending(&accepting), func(t *testing.T, f *linkedFixture) {
 		f.briefSplit(f.caller("send", 0), func(string) {}, func(string) { accepting.Store(true) })
 		elapse(5 * time.Minute)
 		eachSplitKey(f.wantOneMessage)
@@ -321,7 +321,7 @@ func TestMessageThatACopyConsumedRunsOnTheOriginal(t *testing.T) {
 // Nothing fences hosts that all move together, as to a standby that lacks the last commits.
 func TestMessageThatARestoreBringsBackRunsAgain(t *testing.T) {
 	var accepting atomic.Bool
-	withMovableLinks(t, methodModel, 1, selfSending(&accepting), func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 1, selfSending(&accepting), func(t *testing.T, f *linkedFixture) {
 		eachSplitKey(f.caller("send", 0))
 		backup := f.backup()
 		accepting.Store(true)

@@ -246,7 +246,7 @@ func TestLimitsHoldWithoutLeases(t *testing.T) {
 }
 
 func TestInvalidMaxRateIsRefused(t *testing.T) {
-	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for _, rate := range []float64{-1, math.NaN(), math.Inf(1)} {
 			b.kind.MaxRate = rate
 			_, err := entity.Start(t.Context(), b.Node("n1"), b.kind)
@@ -401,7 +401,7 @@ func TestFaultsOfTheHostAreNoAttempts(t *testing.T) {
 }
 
 func TestRefusedCommitsAreNoAttempts(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.onAlarm.Store(j.hook(0, nil))
@@ -412,7 +412,7 @@ func TestRefusedCommitsAreNoAttempts(t *testing.T) {
 		b.store.rejectsKey.Store(nil)
 		elapse(30 * time.Second)
 
-		b.wantBalance("dst", 1001)
+		b.wantBalance("dst", 1+alarmCredit)
 		if runs := len(j.all()); runs > 80 {
 			t.Errorf("got %d runs in 10 minutes, want at most 80", runs)
 		}
@@ -437,7 +437,7 @@ func TestBacklogGetsTurnsDuringAnOverload(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	withBank(t, 1, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
 		var hot journal
 		b.onDeposit.Store(new(func(tx *accountTx) error {
 			if tx.Key() == "hot" {

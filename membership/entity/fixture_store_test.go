@@ -41,6 +41,18 @@ type faultyStore struct {
 	adapterOps  atomic.Int64 // the calls of Claim and Reschedule that take rows
 }
 
+// A queuePath is the way in which hosts reach the queue: natively, as with the stores of this module,
+// or through internal/compat, as with a user's store or wrapper. Only the schedules mix the two.
+type queuePath string
+
+const (
+	nativePath  queuePath = "native"
+	adapterPath queuePath = "adapter"
+	mixedPath   queuePath = "mixed" // every other host uses the adapter, as just after a migration
+)
+
+var bothPaths = []queuePath{nativePath, adapterPath}
+
 // A storeHook runs in place of an operation, and calls run to execute it.
 type storeHook func(ctx context.Context, op storeOp, run func() error) error
 

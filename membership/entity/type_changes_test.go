@@ -99,7 +99,7 @@ func TestUndeliverableMessagesAreCountedUntilTheyArrive(t *testing.T) {
 		"memory": nil, "leases": storetest.NewMemory(), "claims": struct{ entity.TxStore }{storetest.NewMemory()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 1, false, entity.Kind[account]{Store: store}, func(t *testing.T, b *bank) {
+			withBank(t, 1, memoryMode, entity.Kind[account]{Store: store}, func(t *testing.T, b *bank) {
 				users := hostUsers(b, "n1", store, func(*renamedUser, renamedUser) {})
 				wantCount := func(when string, want int) {
 					t.Helper()

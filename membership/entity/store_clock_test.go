@@ -14,18 +14,18 @@ import (
 )
 
 func TestAlarmsAreOnTimeAfterTheStoresClockIsSetBack(t *testing.T) {
-	for _, native := range []bool{true, false} {
+	for _, path := range bothPaths {
 		for _, lasts := range []time.Duration{20 * time.Second, 90 * time.Second} {
-			t.Run(fmt.Sprintf("native=%t,lasts=%v", native, lasts), func(t *testing.T) { checkSetback(t, native, lasts) })
+			t.Run(fmt.Sprintf("%s,lasts=%v", path, lasts), func(t *testing.T) { checkSetback(t, path, lasts) })
 		}
 	}
 }
 
-func checkSetback(t *testing.T, native bool, lasts time.Duration) {
+func checkSetback(t *testing.T, path queuePath, lasts time.Duration) {
 	const alarms = 300 // more than a page
-	withBank(t, 2, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 		s := &steppingStore{Memory: b.store.Memory}
-		if native {
+		if path == nativePath {
 			store.Bind(&s.Native, s, steppingTable{store.TableOf(s.Memory), &s.ahead})
 		}
 		b.restart("n1", s)

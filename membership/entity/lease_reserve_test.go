@@ -82,7 +82,7 @@ func TestReserveOfAlarmsIsReturned(t *testing.T) {
 
 // While reads are costly, they skip the Dues that an empty read has covered. A returned row has such a Due.
 func TestReturnedRowsAreFoundWhileReadsAreSlow(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var short, long journal
 		b.onDeposit.Store(short.hook(time.Millisecond, nil))
 		slow := b.store.link()

@@ -18,8 +18,12 @@ import (
 // An account is the state of the kind that the tests of methods use.
 type account struct {
 	Balance int
-	Due     time.Time `cbor:",omitzero"` // of the alarm, which adds 1000
+	Due     time.Time `cbor:",omitzero"` // of the alarm, which adds alarmCredit
 }
+
+// alarmCredit is the amount that an account's alarm adds. Most tests deposit far less, so a balance
+// shows how often the alarm has committed.
+const alarmCredit = 1000
 
 type payment struct {
 	To     string
@@ -49,13 +53,17 @@ type bank struct {
 	store *faultyStore // nil in memory mode
 	hosts map[string]*entity.Host
 
-	scripts   sync.Map // script to func(context.Context, *accountTx) ([]byte, error)
+	scripts sync.Map // script to func(context.Context, *accountTx) ([]byte, error)
+
+	// These hooks run at the end of their handlers, after the change to the balance. An error fails
+	// the transaction.
 	onDeposit atomic.Pointer[func(*accountTx) error]
 	onAlarm   atomic.Pointer[func(*accountTx) error]
 }
 
-// withBank runs test on n hosts. The handlers of k are added to the standard ones.
-func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test func(t *testing.T, b *bank)) {
+// withBank runs test on n hosts, named from n1. The handlers of k are added to the standard ones.
+// With storeMode the hosts share a new faultyStore; memoryMode leaves k.Store as it is.
+func withBank(t *testing.T, n int, m mode, k entity.Kind[account], test func(t *testing.T, b *bank)) {
 	synctest.Test(t, func(t *testing.T) {
 		// A test that stops early can leave handlers asleep. The bubble would then panic, and end all other tests.
 		t.Cleanup(func() {
@@ -63,14 +71,16 @@ func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test fun
 				elapse(time.Hour)
 			}
 		})
+
 		b := &bank{t: t, kind: k, hosts: make(map[string]*entity.Host)}
 		b.kind.Name, b.kind.Handlers = "account", append(b.handlers(), k.Handlers...)
-		if stored {
+		if m == storeMode {
 			b.store = newFaultyStore()
 			b.kind.Store = b.store
 			// A host checks its store at random times, and a delayed commit outlasts its node.
 			t.Cleanup(func() { elapse(b.store.delay) })
 		}
+
 		b.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, n)
 		for _, c := range b.Nodes() {
 			b.start(c)
@@ -82,10 +92,51 @@ func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test fun
 
 // withBanks runs test in both modes.
 func withBanks(t *testing.T, n int, k entity.Kind[account], test func(t *testing.T, b *bank)) {
-	t.Run("memory", func(t *testing.T) { withBank(t, n, false, k, test) })
-	t.Run("store", func(t *testing.T) { withBank(t, n, true, k, test) })
+	t.Run("memory", func(t *testing.T) { withBank(t, n, memoryMode, k, test) })
+	t.Run("store", func(t *testing.T) { withBank(t, n, storeMode, k, test) })
 }
 
+// withPaths runs test in store mode, on each of bothPaths. The hosts share the link that test
+// receives.
+func withPaths(t *testing.T, hosts int, k entity.Kind[account], test func(*testing.T, *bank, *faultyStore)) {
+	for _, path := range bothPaths {
+		t.Run(string(path), func(t *testing.T) {
+			withBank(t, hosts, storeMode, k, func(t *testing.T, b *bank) {
+				s := b.store.link()
+				s.adapted = path == adapterPath
+				for id := range b.hosts {
+					b.restart(id, s)
+				}
+				defer func() {
+					for _, node := range b.Nodes() {
+						node.Close()
+					}
+					elapse(time.Hour) // the running handlers end
+				}()
+				test(t, b, s)
+			})
+		})
+	}
+}
+
+// withQueues runs test on one host, once with a store that leases and once with one that only claims.
+func withQueues(t *testing.T, test func(t *testing.T, b *bank, s *faultyStore)) {
+	for _, name := range []string{"leases", "claims"} {
+		t.Run(name, func(t *testing.T) {
+			withBank(t, 1, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+				s := b.store.link()
+				if name == "leases" {
+					b.restart("n1", s)
+				} else {
+					b.restart("n1", claimOnlyStore{s})
+				}
+				test(t, b, s)
+			})
+		})
+	}
+}
+
+// handlers returns the standard handlers.
 func (b *bank) handlers() []entity.Handler[account] {
 	hook := func(p *atomic.Pointer[func(*accountTx) error], tx *accountTx) error {
 		if f := p.Load(); f != nil {
@@ -120,7 +171,7 @@ func (b *bank) handlers() []entity.Handler[account] {
 			if time.Now().Before(tx.State.Due) {
 				b.t.Errorf("the alarm of %s ran %v early", tx.Key(), time.Until(tx.State.Due))
 			}
-			tx.State.Balance, tx.State.Due = tx.State.Balance+1000, time.Time{}
+			tx.State.Balance, tx.State.Due = tx.State.Balance+alarmCredit, time.Time{}
 			return hook(&b.onAlarm, tx)
 		}),
 	}

@@ -76,7 +76,7 @@ func TestFailedLookEndsNoHoldAfterAMove(t *testing.T) {
 }
 
 func TestFailedLookStartsNothingAtASeparatedReplica(t *testing.T) {
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit("k", 1, 1)
 		looks := b.watchLooks("n1")
 		looks.failing.Store(true)
@@ -93,7 +93,7 @@ func TestFailedLookStartsNothingAtASeparatedReplica(t *testing.T) {
 }
 
 func TestCallReadsOnlyTheLeasesOfItsKey(t *testing.T) {
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		looks := b.watchLooks("n1")
 		b.slowDeposits(20 * time.Second)
 		for i := range 30 {
@@ -112,7 +112,7 @@ func TestCallReadsOnlyTheLeasesOfItsKey(t *testing.T) {
 // Until n1 notices n2, it runs its backlog without a rest, like a host of an earlier release.
 func TestNewcomersCallsWaitForAReplicaThatHasNotNoticedIt(t *testing.T) {
 	const jobs = 10
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.hosts["n2"].Close()
 		b.hosts["n3"].Close()
 		b.Node("n1").ReportRegistry(nil, nil)

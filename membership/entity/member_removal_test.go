@@ -55,7 +55,7 @@ func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
 }
 
 func TestHostForgetsTheDrainsOfFormerMembers(t *testing.T) {
-	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 3, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.drain("n2")
 		b.drain("n3")
 		if _, err := b.Node("n3").Leave(t.Context()); err != nil {

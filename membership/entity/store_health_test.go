@@ -3,11 +3,9 @@ package entity_test
 //lint:file-ignore SA1019 Claim is deprecated, but must keep working.
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,255 +14,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
-
-// A storeFault is a way in which a storeLink fails.
-type storeFault struct {
-	name          string
-	reads, writes bool
-	err           error  // nil for no reply
-	cause         string // that errors and logs must contain
-}
-
-var (
-	refusing  = &storeFault{"refused", true, true, fmt.Errorf("%w: connection refused", entity.ErrStore), "connection refused"}
-	diskFull  = &storeFault{"disk full", false, true, errors.New("disk is full"), "disk is full"}
-	readOnly  = &storeFault{"read-only", false, true, fmt.Errorf("%w: read-only", entity.ErrStore), "read-only"}
-	blackhole = &storeFault{"blackhole", true, true, nil, "no reply from the store"}
-
-	// The disk has room for the probes.
-	nearlyFull = &storeFault{"disk nearly full", false, true, diskFull.err, diskFull.cause}
-
-	// Like nearlyFull, with an error that names the key "ro".
-	namingKey = &storeFault{"names a key", false, true, errors.New(`write "ro" to tally/ro: no room`), "no room"}
-
-	// The store serves only the kinds that it was written for.
-	ownKindsOnly = &storeFault{"own kinds only", true, true, errors.New("no such table"), "no such table"}
-
-	storeFaults = []*storeFault{refusing, diskFull, readOnly, blackhole}
-)
-
-// A storeLink is one host's connection to a store. It has only the methods of a TxStore.
-type storeLink struct {
-	target atomic.Pointer[storetest.Memory]
-	fault  atomic.Pointer[storeFault]
-	ahead  atomic.Int64 // the offset of the store's clock
-	writes atomic.Int64
-}
-
-func (l *storeLink) trip(ctx context.Context, kind string, write bool) error {
-	select {
-	case <-time.After(5 * time.Millisecond):
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	f := l.fault.Load()
-	switch {
-	case f == nil || write && !f.writes || !write && !f.reads, (f == nearlyFull || f == namingKey) && kind == "$store":
-		return nil
-	case f == ownKindsOnly && kind != "$store":
-		return nil
-	case f.err == nil:
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	return f.err
-}
-
-// native returns a store with all methods of the link's present target, and with the link's faults.
-func (l *storeLink) native() entity.Store {
-	s := &faultyStore{Memory: l.target.Load()}
-	return s.around(func(ctx context.Context, op storeOp, run func() error) error {
-		if err := l.trip(ctx, strings.Join(op.kinds, ","), op.writes()); err != nil {
-			return err
-		}
-		if op.writes() {
-			l.writes.Add(1)
-		}
-		return run()
-	})
-}
-
-func (l *storeLink) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
-	r, err := l.Fetch(ctx, kind, key)
-	return r.State, r.Version, err
-}
-
-func (l *storeLink) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	if err := l.trip(ctx, kind, true); err != nil {
-		return 0, err
-	}
-	l.writes.Add(1)
-	return l.target.Load().Swap(ctx, kind, key, old, state)
-}
-
-func (l *storeLink) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	if err := l.trip(ctx, kind, false); err != nil {
-		return entity.Record{}, err
-	}
-	return l.target.Load().Fetch(ctx, kind, key)
-}
-
-func (l *storeLink) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if err := l.trip(ctx, c.Kind, true); err != nil {
-		return 0, err
-	}
-	l.writes.Add(1)
-	if !c.Alarm.IsZero() { // the target has the host's clock
-		c.Alarm = c.Alarm.Add(-time.Duration(l.ahead.Load()))
-	}
-	return l.target.Load().Commit(ctx, c)
-}
-
-func (l *storeLink) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
-	if err := l.trip(ctx, kind, false); err != nil {
-		return nil, err
-	}
-	rows, err := l.target.Load().Claim(ctx, kind, limit)
-	ahead := time.Duration(l.ahead.Load())
-	for i, row := range rows {
-		rows[i].Created, rows[i].Due = row.Created.Add(ahead), row.Due.Add(ahead)
-	}
-	return rows, err
-}
-
-func (l *storeLink) Backlog(ctx context.Context, kind string) (entity.Backlog, error) {
-	if err := l.trip(ctx, kind, false); err != nil {
-		return entity.Backlog{}, err
-	}
-	return l.target.Load().Backlog(ctx, kind)
-}
-
-// A linkedFixture is a fixture whose hosts have their own links to one store.
-type linkedFixture struct {
-	*fixture
-	store *storetest.Memory
-	links map[string]*storeLink
-	log   sharedLog
-}
-
-type sharedLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *sharedLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-// count returns the number of lines that contain all the parts.
-func (l *sharedLog) count(parts ...string) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-lines:
-	for line := range strings.Lines(l.text.String()) {
-		for _, part := range parts {
-			if !strings.Contains(line, part) {
-				continue lines
-			}
-		}
-		n++
-	}
-	return n
-}
-
-// withLinks runs test on n hosts of kind k, which use the native path.
-func withLinks(t *testing.T, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
-	withLinksAs(t, (*storeLink).native, m, n, k, test)
-}
-
-// withMovableLinks is withLinks for a test that changes the target or the clock of a link. Its hosts use
-// the adapter.
-func withMovableLinks(t *testing.T, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
-	withLinksAs(t, func(l *storeLink) entity.Store { return l }, m, n, k, test)
-}
-
-func withLinksAs(t *testing.T, as func(*storeLink) entity.Store, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
-	lf := &linkedFixture{store: storetest.NewMemory(), links: make(map[string]*storeLink)}
-	config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&lf.log, nil)) }}
-	withCluster(t, config, m, 0, k, func(t *testing.T, f *fixture) {
-		lf.fixture = f
-		defer elapse(time.Minute) // lets the operations in a blackhole time out
-		defer func() {
-			for _, l := range lf.links {
-				l.fault.Store(nil)
-			}
-		}()
-		for i := range n {
-			id := fmt.Sprint("n", i+1)
-			f.kind.Store = as(lf.link(id, lf.store))
-			if i == 0 {
-				f.start(f.Add(id))
-			} else {
-				f.start(f.member(id))
-			}
-		}
-		f.WaitAgree()
-		elapse(time.Second)
-		test(t, lf)
-	})
-}
-
-func (f *linkedFixture) link(id string, target *storetest.Memory) *storeLink {
-	l := new(storeLink)
-	l.target.Store(target)
-	f.links[id] = l
-	return l
-}
-
-// copyOfStore returns a store that has the ID of f's, as one restored from a backup does.
-func (f *linkedFixture) copyOfStore() *storetest.Memory {
-	c := storetest.NewMemory()
-	id, _, _ := f.store.Load(f.t.Context(), "$store", "id")
-	if _, err := c.Swap(f.t.Context(), "$store", "id", 0, id); err != nil {
-		f.t.Fatal(err)
-	}
-	return c
-}
-
-// load increments 12 keys from n1 once a second for d, and returns the errors.
-func (f *linkedFixture) load(d time.Duration) (failures []error) {
-	var mu sync.Mutex
-	var callers sync.WaitGroup
-	for i := range 12 {
-		callers.Go(func() {
-			for end := time.Now().Add(d); time.Now().Before(end); elapse(time.Second) {
-				if _, err := f.callWithin(2*time.Second, "n1", fmt.Sprint("k", i), "inc", 0); err != nil {
-					mu.Lock()
-					failures = append(failures, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	callers.Wait()
-	return failures
-}
-
-func (f *linkedFixture) wantNoFailures(when string, d time.Duration) {
-	f.t.Helper()
-	if failures := f.load(d); len(failures) > 0 {
-		f.t.Errorf("%s, %d calls failed, such as: %v", when, len(failures), failures[0])
-	}
-}
-
-func (f *linkedFixture) wantLines(want int, parts ...string) {
-	f.t.Helper()
-	if got := f.log.count(parts...); got != want {
-		f.t.Errorf("got %d log lines with %q, want %d", got, parts, want)
-	}
-}
-
-func eachModel(t *testing.T, test func(*testing.T, model)) {
-	for _, m := range []model{initModel, methodModel} {
-		t.Run(string(m), func(t *testing.T) { test(t, m) })
-	}
-}
 
 func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 	if testing.Short() {
@@ -273,7 +24,7 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 	for _, fault := range append(storeFaults, nearlyFull) {
 		t.Run(fault.name, func(t *testing.T) {
 			eachModel(t, func(t *testing.T, m model) {
-				withLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+				withLinks(t, nativePath, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 					f.wantNoFailures("before the outage", time.Second)
 					for _, l := range f.links {
 						l.fault.Store(fault)
@@ -325,7 +76,7 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 func TestCallsBackOffWhileTheStoreFails(t *testing.T) {
 	for _, fault := range []*storeFault{readOnly, diskFull} { // a write has had no effect, or is in doubt
 		t.Run(fault.name, func(t *testing.T) {
-			withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, nativePath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				link := f.links["n1"]
 				link.fault.Store(fault)
 				began := time.Now()
@@ -356,7 +107,7 @@ func TestCallsBackOffWhileTheStoreFails(t *testing.T) {
 
 // The errors of pgx have a line for each attempt to connect, and commands show the fault in a table.
 func TestStoreFaultIsOneLine(t *testing.T) {
-	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		f.links["n1"].fault.Store(&storeFault{reads: true, writes: true, err: errors.New("failed to connect:\n\trefused")})
 		elapse(30 * time.Second)
 		if got, want := f.host("n1").Stats().StoreFault, "failed to connect: refused"; got != want {
@@ -367,7 +118,7 @@ func TestStoreFaultIsOneLine(t *testing.T) {
 
 // Observers and the live page see the fault, and a store's error may name the key of a write.
 func TestStoreFaultNamesNoKey(t *testing.T) {
-	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		f.links["n1"].fault.Store(namingKey)
 		for range 30 {
 			f.callWithin(time.Second, "n1", "ro", "inc", 0)
@@ -381,7 +132,7 @@ func TestStoreFaultNamesNoKey(t *testing.T) {
 
 func TestIdleHostNoticesAnOutage(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
-		withLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			before := f.links["n1"].writes.Load()
 			elapse(10 * time.Minute)
 			if n := f.links["n1"].writes.Load() - before; n > 20 {
@@ -403,7 +154,7 @@ func TestHostThatAloneLosesTheStoreGivesUpItsKeys(t *testing.T) {
 	for _, fault := range storeFaults {
 		t.Run(fault.name, func(t *testing.T) {
 			eachModel(t, func(t *testing.T, m model) {
-				withLinks(t, m, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+				withLinks(t, nativePath, m, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 					f.links["n3"].fault.Store(fault)
 					if len(f.load(40*time.Second)) == 0 {
 						t.Fatal("no call failed")
@@ -424,7 +175,7 @@ func TestHostThatAloneLosesTheStoreGivesUpItsKeys(t *testing.T) {
 }
 
 func TestFlappingStoreLinkRarelyMovesKeys(t *testing.T) {
-	withLinks(t, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		for range 10 {
 			f.links["n2"].fault.Store(refusing)
 			elapse(30 * time.Second)
@@ -437,7 +188,7 @@ func TestFlappingStoreLinkRarelyMovesKeys(t *testing.T) {
 
 func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 	withdrawn := func(t *testing.T, test func(*testing.T, *linkedFixture)) {
-		withLinks(t, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			f.links["n1"].fault.Store(refusing)
 			elapse(30 * time.Second)
 			if !f.host("n1").Stats().Withdrawn {
@@ -491,7 +242,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		t.Run("a host starts on a copy", func(t *testing.T) {
-			withMovableLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, adapterPath, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.kind.Store = f.link("n3", f.copyOfStore())
 				_, err := entity.Start(t.Context(), f.member("n3"), f.kind)
 				if !errors.Is(err, entity.ErrConfig) || !strings.Contains(err.Error(), "copy") {
@@ -500,7 +251,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 			})
 		})
 		t.Run("a running host is switched to a copy", func(t *testing.T) {
-			withMovableLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, adapterPath, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n2"].target.Store(f.copyOfStore())
 				elapse(3 * time.Minute)
 				if s := f.host("n2").Stats(); !strings.Contains(s.StoreFault, "copy") {
@@ -515,7 +266,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 			})
 		})
 		t.Run("a lost database returns after its copy has taken over", func(t *testing.T) {
-			withMovableLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, adapterPath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].fault.Store(refusing)
 				f.kind.Store = f.link("n2", f.copyOfStore())
 				f.start(f.member("n2"))
@@ -576,14 +327,14 @@ func TestCopyCheckLetsAHealthyHostStart(t *testing.T) {
 	}
 	t.Run("the store of another host is silent", func(t *testing.T) {
 		eachModel(t, func(t *testing.T, m model) {
-			withLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, nativePath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].fault.Store(blackhole)
 				start(f, 3*time.Second)
 			})
 		})
 	})
 	t.Run("the reads of another host lag", func(t *testing.T) {
-		withLinks(t, initModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, initModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			f.kind.Store = &laggingStore{Store: f.store, lag: 1500 * time.Millisecond, first: make(map[string]time.Time)}
 			f.start(f.Add("n1"))
 			start(f, time.Minute)
@@ -595,7 +346,7 @@ func TestCopyCheckLetsAHealthyHostStart(t *testing.T) {
 
 // Before the probes existed, a kind without handlers gave its Store no other kind than its own.
 func TestStoreThatRejectsTheProbesStillCountsAsHealthy(t *testing.T) {
-	withLinks(t, initModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, initModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		f.kind.Store = f.link("n1", f.store)
 		f.links["n1"].fault.Store(ownKindsOnly)
 		f.start(f.Add("n1"))
@@ -623,7 +374,7 @@ func TestOneHostTakesOverFromAllOthers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	withLinks(t, methodModel, 7, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, methodModel, 7, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		for id, l := range f.links {
 			if id != "n7" {
 				l.fault.Store(refusing)
@@ -646,7 +397,7 @@ func TestRolloutOutlastsAnOutage(t *testing.T) {
 		t.Skip("too slow for -short")
 	}
 	eachModel(t, func(t *testing.T, m model) {
-		withLinks(t, m, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, m, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			const keys = 30
 			f.kind.Store = nil
 			f.start(f.Add("n1"))
@@ -683,7 +434,7 @@ func TestRolloutOutlastsAnOutage(t *testing.T) {
 func TestHostDrainsDuringAnOutage(t *testing.T) {
 	for _, fault := range storeFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			withLinks(t, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, nativePath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.wantNoFailures("before the outage", time.Second)
 				for _, l := range f.links {
 					l.fault.Store(fault)
@@ -716,7 +467,7 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 				late.Store(int64(time.Since(due)))
 				return nil
 			})}}
-			withMovableLinks(t, methodModel, 1, k, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, adapterPath, methodModel, 1, k, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].ahead.Store(int64(ahead))
 				elapse(2 * time.Minute)
 				if got := f.host("n1").Stats().StoreClockOffset; (got - ahead).Abs() > 10*time.Millisecond {
@@ -745,7 +496,7 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 // A host leases an alarm by its stored time, which it derives from the offset. If the noise of each
 // measurement changed the offset, the lease would fail, and the alarm would wait for a search.
 func TestClockOffsetIgnoresNoise(t *testing.T) {
-	withMovableLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, adapterPath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		measure := func(ahead time.Duration) time.Duration {
 			f.links["n1"].ahead.Store(int64(ahead))
 			elapse(2 * time.Minute)
@@ -762,7 +513,7 @@ func TestClockOffsetIgnoresNoise(t *testing.T) {
 }
 
 func TestSilentReadDoesNotHoldItsKeyForTheCallersDeadline(t *testing.T) {
-	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withLinks(t, nativePath, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		f.links["n1"].fault.Store(blackhole)
 		time.AfterFunc(time.Second, func() { f.links["n1"].fault.Store(nil) })
 		began := time.Now()
@@ -774,7 +525,7 @@ func TestSilentReadDoesNotHoldItsKeyForTheCallersDeadline(t *testing.T) {
 
 func TestUnreadableStateIsLoggedAndCounted(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
-		withLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		withLinks(t, nativePath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			for _, key := range []string{"first", "second"} {
 				if _, err := f.store.Swap(t.Context(), "tally", key, 0, []byte{0xff}); err != nil {
 					t.Fatal(err)

@@ -55,7 +55,7 @@ func onlyPending(b *bank) entity.Pending {
 }
 
 func TestMessageToAnotherStoreFailsItsTransaction(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		startLedger(b, storetest.NewMemory(), new(atomic.Int64))
 		for _, key := range []string{b.keyOf("n1"), b.keyOf("n2")} {
 			_, err := b.run(key, depositAndTellLedger)
@@ -70,7 +70,7 @@ func TestMessageToAnotherStoreFailsItsTransaction(t *testing.T) {
 // The receiver's store is unknown when the message is sent.
 func TestMessageWaitsForAHostWithTheSameStore(t *testing.T) {
 	for cause, store := range map[string]entity.Store{otherStoreText: storetest.NewMemory(), "kind has no store": nil} {
-		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 			if _, err := b.run("a", depositAndTellLedger); err != nil {
 				t.Fatal(err)
 			}
@@ -98,7 +98,7 @@ func TestRefusedSendIsNotAnAttemptOfItsHandler(t *testing.T) {
 			return 0, err
 		}),
 	}}
-	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
 		var runs atomic.Int64
 		wrong := startLedger(b, storetest.NewMemory(), &runs)
 		_, err := b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -122,7 +122,7 @@ func TestRefusedSendIsNotAnAttemptOfItsHandler(t *testing.T) {
 
 // Only n1 hosts the receiver.
 func TestMessageToAKindInMemoryFailsItsTransaction(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		startLedger(b, nil, new(atomic.Int64))
 		for _, key := range []string{b.keyOf("n1"), b.keyOf("n2")} {
 			_, err := b.run(key, depositAndTellLedger)
@@ -136,7 +136,7 @@ func TestMessageToAKindInMemoryFailsItsTransaction(t *testing.T) {
 
 // The process n2 is the first of a release that gives both kinds a store, and has started only the sender.
 func TestSenderWaitsForItsProcessToStartTheReceiver(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var runs atomic.Int64
 		startLedger(b, nil, &runs)
 		n2 := b.Node("n2")

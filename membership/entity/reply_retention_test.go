@@ -32,7 +32,7 @@ func TestDeletedKeyLosesTheRepliesInItsReceipts(t *testing.T) {
 	} {
 		for _, hasAlarms := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s,alarms=%t", name, hasAlarms), func(t *testing.T) {
-				withBank(t, 2, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+				withBank(t, 2, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 					if !hasAlarms {
 						b.kind.Handlers = b.kind.Handlers[:len(b.kind.Handlers)-1]
 						for _, node := range b.Nodes() {
@@ -72,7 +72,7 @@ func watchBalance(b *bank, key string) {
 }
 
 func TestLargeReplyIsNotWrittenAgainOnceItHasArrived(t *testing.T) {
-	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		_, err := b.run("k", func(_ context.Context, tx *accountTx) ([]byte, error) {
 			tx.State.Balance++
 			return make([]byte, 200<<10), nil

@@ -28,13 +28,13 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 		latency, storeTimeout time.Duration
 		healthy               bool
 	}{
-		{4 * time.Second, 0, true},
-		{9 * time.Second, 0, false}, // too slow for the probes
-		{100 * time.Second, 5 * time.Minute, true},
+		{latency: 4 * time.Second, healthy: true},
+		{latency: 9 * time.Second, healthy: false}, // too slow for the probes
+		{latency: 100 * time.Second, storeTimeout: 5 * time.Minute, healthy: true},
 	} {
 		t.Run(tt.latency.String(), func(t *testing.T) {
 			k := entity.Kind[account]{StoreTimeout: tt.storeTimeout, Timeout: 20 * tt.latency, MaxAttempts: 3}
-			withBank(t, 0, true, k, func(t *testing.T, b *bank) {
+			withBank(t, 0, storeMode, k, func(t *testing.T, b *bank) {
 				defer elapse(10 * tt.latency) // a write outlasts its host
 				b.kind.Store = newSlowStore(tt.latency)
 				b.start(b.Add("n1"))
@@ -66,7 +66,7 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 				elapse(40 * tt.latency)
 
 				got := b.stored()
-				if got["sum"] != keys || got["k0"] != 1002 || runs.Load() != keys {
+				if got["sum"] != keys || got["k0"] != 3-1+alarmCredit || runs.Load() != keys {
 					t.Errorf("got the balances %v after %d runs of alarms, want a sum of %d and as many runs", got, runs.Load(), keys)
 				}
 				for id, h := range b.hosts {
@@ -82,7 +82,7 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 }
 
 func TestStoreBeyondItsTimeoutNamesTheSetting(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		defer elapse(time.Hour)
 		s := newSlowStore(0)
 		b.restart("n1", s)
@@ -117,19 +117,20 @@ func TestCopyToASlowStore(t *testing.T) {
 }
 
 func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
+	const always = 1000 // more failures than Start makes attempts
 	for _, tt := range []struct {
 		name                  string
 		failures              int64
 		err                   error
 		wantStart, wantClaims bool
 	}{
-		{"one error", 1, errors.New("connection reset"), true, false},
-		{"an outage of a few seconds", 6, entity.ErrStore, true, false},
-		{"an outage", 1000, entity.ErrStore, false, false},
-		{"a wrapper that forbids leases", 1000, errors.ErrUnsupported, true, true},
+		{name: "one error", failures: 1, err: errors.New("connection reset"), wantStart: true},
+		{name: "an outage of a few seconds", failures: 6, err: entity.ErrStore, wantStart: true},
+		{name: "an outage", failures: always, err: entity.ErrStore, wantStart: false},
+		{name: "a wrapper that forbids leases", failures: always, err: errors.ErrUnsupported, wantStart: true, wantClaims: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			withBank(t, 0, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 0, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				s := newFaultyStore().adapter()
 				s.before(opChange, func(context.Context, storeOp) error {
 					if s.changes.Load() <= tt.failures {
@@ -157,7 +158,7 @@ func TestHostThatIsCutOffGivesUpItsKeysInTime(t *testing.T) {
 	}
 	for _, fault := range storeFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			withLinks(t, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withLinks(t, nativePath, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.wantNoFailures("before the fault", time.Second)
 				link := f.links["n3"]
 				for range 3 { // as while new connections are slow

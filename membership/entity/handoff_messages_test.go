@@ -17,12 +17,12 @@ import (
 // withParcel runs test in both modes. The host n2 holds five failing deposits to the key to, and its
 // only heir is n3.
 func withParcel(t *testing.T, test func(t *testing.T, b *bank, to string)) {
-	for _, mode := range []string{"memory", "store"} {
-		t.Run(mode, func(t *testing.T) {
+	for _, m := range []mode{memoryMode, storeMode} {
+		t.Run(string(m), func(t *testing.T) {
 			withMemoryBank(t, entity.Kind[account]{}, func(t *testing.T, b *bank, from, to string) {
 				b.duringDeposits(func(*accountTx) error { return errOverdrawn })
 				b.sendDeposits(from, to, 5)
-				if mode == "store" {
+				if m == storeMode {
 					for _, id := range []string{"n1", "n2", "n3"} {
 						elapse(time.Second)
 						b.addStore(id)

@@ -17,7 +17,7 @@ func TestSeparatedReplicasRunSuccessiveCallsOnce(t *testing.T) {
 	const calls = 12
 	for name, gap := range map[string]time.Duration{"back to back": 0, "active": time.Second, "dormant": 20 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			withSeparatedKind(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
+			withSeparated(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				var j journal
 				b.onDeposit.Store(j.hook(0, nil))
 				for i := range calls {
@@ -40,7 +40,7 @@ func TestHotKeyBatchesAtASeparatedReplica(t *testing.T) {
 	const callers, each = 50, 10
 	for name, amount := range map[string]int{"changes": 1, "no changes": 0} {
 		t.Run(name, func(t *testing.T) {
-			withSeparated(t, func(t *testing.T, b *bank) {
+			withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				b.deposit("k", 1, 1)
 				node, before := b.Node("n1"), b.store.operations.Load()
 				var calls sync.WaitGroup
@@ -63,7 +63,7 @@ func TestHotKeyBatchesAtASeparatedReplica(t *testing.T) {
 func TestLastReplicaDoubtsTheStatesOfItsSeparation(t *testing.T) {
 	for name, gap := range map[string]time.Duration{"active": time.Second, "dormant": 20 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			withSeparatedKind(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
+			withSeparated(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				b.updateThroughAll("k", 3, 100*time.Millisecond)
 				b.Node("n1").ReportRegistry(nil, nil)
 				elapse(gap)
@@ -84,7 +84,7 @@ func TestMessagesRunAgainAfterAFailoverToALaggingStandby(t *testing.T) {
 		b.deposit("k", 1, 1)
 		var j journal
 		b.onDeposit.Store(j.hook(100*time.Millisecond, nil))
-		b.pause(true)
+		b.pause()
 		b.enqueueEach(3, "k")
 		b.succeed(deposit.Enqueue(ctx, db, "stateless", 0))
 
@@ -93,7 +93,7 @@ func TestMessagesRunAgainAfterAFailoverToALaggingStandby(t *testing.T) {
 		b.succeed(errors.Join(recordsErr, queueErr))
 		records = slices.DeleteFunc(records, func(r entity.StoredRecord) bool { return r.Kind == ownKind })
 		standby := entity.Rows{Records: records, Queue: queue}
-		b.pause(false)
+		b.resume()
 		elapse(2 * time.Second)
 		j.wantFirstAttempts(t, 4)
 

@@ -68,7 +68,7 @@ func (s *versionCounter) FetchVersion(ctx context.Context, kind, key string) (ui
 }
 
 func TestViewOfAnActiveKeyReadsOnlyItsVersion(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		s := &versionCounter{TxStore: storetest.NewMemory()}
 		b.restart("n1", s)
 		b.deposit("a", 5, 5)
@@ -87,7 +87,7 @@ func TestViewOfAnActiveKeyReadsOnlyItsVersion(t *testing.T) {
 }
 
 func TestViewCallsTheFetchOfAWrapper(t *testing.T) {
-	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit("a", 5, 5)
 		b.store.fetches.Store(0)
 		b.wantBalance("a", 5)
@@ -103,13 +103,13 @@ func TestWrapperThatTranslatesRowsIsNotBypassed(t *testing.T) {
 		kindPrefix, bodyPrefix string
 		wantClaims             bool
 	}{
-		{"kinds", "tenant.", "", true},
-		{"bodies", "", "sealed", true},
-		{"nothing, so it keeps its leases", "", "", false},
+		{name: "kinds", kindPrefix: "tenant.", wantClaims: true},
+		{name: "bodies", bodyPrefix: "sealed", wantClaims: true},
+		{name: "nothing, so it keeps its leases"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 				s := &translatingStore{Memory: storetest.NewMemory(), kindPrefix: tt.kindPrefix, bodyPrefix: tt.bodyPrefix}
 				b.restart("n1", s)
 				b.remind("dormant", 5*time.Second)
@@ -119,7 +119,7 @@ func TestWrapperThatTranslatesRowsIsNotBypassed(t *testing.T) {
 				b.onDeposit.Store(nil)
 				elapse(10 * time.Second)
 
-				b.wantBalance("dormant", 1000)
+				b.wantBalance("dormant", alarmCredit)
 				b.wantBalance("dst", 1)
 				if claimed := s.claims.Load() > 0; claimed != tt.wantClaims {
 					t.Errorf("the host called Claim: %t, want %t", claimed, tt.wantClaims)
@@ -146,7 +146,7 @@ func TestIdleHostSpacesOutCostlyClaims(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				claimsTake := func(d time.Duration) {
 					b.store.before(opClaim, func(ctx context.Context, _ storeOp) error { return spend(ctx, d) })
 				}
