@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
 // A replica runs a short job, and leases a long one within the same turn. A slow call then keeps that job in
@@ -14,7 +16,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 		slowWork = 2 * time.Second
 		longJob  = 20 * time.Second
 	)
-	withSeparated(t, func(t *testing.T, b *bank) {
+	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		b.scripts.Store(script("slow"), func(context.Context, *accountTx) ([]byte, error) {
 			time.Sleep(slowWork)
