@@ -72,13 +72,23 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// validate returns an error for the first option that is unsupported or out of range.
 func (o Options) validate() error {
+	if !o.Scheme.valid() {
+		return errScheme(uint8(o.Scheme))
+	}
+	if err := o.checkSupported(); err != nil {
+		return err
+	}
+	return o.checkRanges()
+}
+
+// checkSupported rejects an option that the scheme would ignore.
+func (o Options) checkSupported() error {
 	unused := func(field string) error {
 		return fmt.Errorf("scheme %v does not support the option %s: %w", o.Scheme, field, hashring.ErrOptions)
 	}
 	switch s := o.Scheme; {
-	case !s.valid():
-		return errScheme(uint8(s))
 	case o.Hash != FNV1a64 && s != Twemproxy:
 		return unused("Hash")
 	case o.Tag != "" && s != Twemproxy:
@@ -97,6 +107,13 @@ func (o Options) validate() error {
 		return unused("Load")
 	case o.Hasher != nil && !s.partitioned():
 		return unused("Hasher")
+	}
+	return nil
+}
+
+// checkRanges rejects a value that no scheme accepts.
+func (o Options) checkRanges() error {
+	switch {
 	case o.Partitions < 0 || o.Partitions > maxPartitions:
 		return fmt.Errorf("option Partitions %d: want 1 to %d: %w", o.Partitions, maxPartitions, hashring.ErrOptions)
 	case o.Load < 0 || math.IsNaN(o.Load) || math.IsInf(o.Load, 0):
