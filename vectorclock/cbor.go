@@ -121,11 +121,14 @@ func (d *Decoder) DecodeCBOR(data []byte) (Clock, error) {
 	return Clock{b: b}, nil
 }
 
+// decodeCBOR decodes a clock within the limits of d. The encoding is [entries], or
+// [entries, horizon, receipt] for a trimmed clock.
 func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 	maxBytes, maxEntries := d.limits()
 	if len(data) > maxBytes {
 		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
+
 	r := cborReader{reader{data: data}}
 	parts := r.head(cborArray, "an array")
 	n := r.head(cborMap, "a map")
@@ -137,6 +140,8 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 	case n > uint64(maxEntries):
 		return nil, fmt.Errorf("%d entries exceed the limit of %d: %w", n, maxEntries, ErrEncoding)
 	}
+
+	// n is untrusted, so the length of the input bounds the allocation too.
 	const least = 6 // the smallest entry: two bytes for the actor, and four for the array
 	entries := make([]named, 0, min(n, uint64(len(data)/least)))
 	for range n {
@@ -146,12 +151,13 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 		}
 		if len(entries) > 0 {
 			before := entries[len(entries)-1].actor
-			if len(before) > len(e.actor) || len(before) == len(e.actor) && before >= e.actor {
+			if !cborKeyLess(before, e.actor) { // this also rejects a duplicate
 				return nil, fmt.Errorf("byte %d: actor %q after %q: not in canonical order: %w", r.at, e.actor, before, ErrEncoding)
 			}
 		}
 		entries = append(entries, e)
 	}
+
 	var memory lost
 	if parts == 3 {
 		memory = r.lost()
@@ -163,6 +169,12 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 		return nil, r.err
 	}
 	return bodyOf(entries, memory)
+}
+
+// cborKeyLess reports whether the text key a precedes b in canonical CBOR, which puts shorter
+// keys first.
+func cborKeyLess(a, b string) bool {
+	return len(a) < len(b) || len(a) == len(b) && a < b
 }
 
 // A cborReader parses CBOR. It records the first error, and returns zero values after

@@ -31,10 +31,14 @@ func (c *Clock) Compare(o *Clock) Ordering {
 }
 
 // comparePending compares clocks with the same actors and at least one pending write.
+// A pending write overrides one count of its clock's column.
 func (c *Clock) comparePending(o *Clock) Ordering {
 	a, b := c.b.counts, o.b.counts[:len(c.b.counts)]
-	p, q := c.pending.index(), o.pending.index()
+	p, q := c.pending.index(), o.pending.index() // -1 for a clock without one
+
 	if len(a) < blockLen/2 { // one loop is cheaper than splitting the column
+		// Counts are not negative, so a difference cannot overflow. The sign bit of more records
+		// that some x exceeded its y, and that of less the opposite, without a branch.
 		var more, less int64
 		for i, x := range a {
 			y := b[i]
@@ -48,9 +52,13 @@ func (c *Clock) comparePending(o *Clock) Ordering {
 		}
 		return OrderingOf(more < 0, less < 0)
 	}
+
+	// The pending writes split the column into at most three ranges. Each iteration compares a
+	// range in bulk, and then the written entry that follows it.
 	ahead, behind, from := false, false, 0
 	for _, to := range [...]int{min(p, q), max(p, q), len(a)} {
-		if from < to && c.b != o.b && !(ahead && behind) {
+		shared, concurrent := c.b == o.b, ahead && behind // in both cases, the range changes nothing
+		if from < to && !shared && !concurrent {
 			more, less := compareCounts(a[from:to], b[from:to])
 			ahead, behind = ahead || more, behind || less
 		}

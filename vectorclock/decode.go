@@ -82,11 +82,15 @@ func (d *Decoder) Decode(data []byte) (Clock, error) {
 	return Clock{b: b}, nil
 }
 
+// decode decodes the binary encoding: a header, the actors, the columns, and the summary of any
+// trimmed entries. After an error, the body must not be used.
 func (d *Decoder) decode(data []byte) (*body, error) {
 	maxBytes, maxEntries := d.limits()
 	if len(data) > maxBytes {
 		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
+
+	// The reader keeps its first error, so several reads can share one check.
 	r := reader{data: data}
 	if string(r.bytes(len(magic))) != magic {
 		return nil, fmt.Errorf("missing %q prefix: %w", magic, ErrEncoding)
@@ -103,9 +107,12 @@ func (d *Decoder) decode(data []byte) (*body, error) {
 	switch {
 	case r.err != nil:
 		return nil, r.err
-	case flags&^flagsKnown != 0 || flags&flagTainted != 0 && flags&flagTrimmed == 0:
+	case !validFlags(flags):
 		return nil, fmt.Errorf("invalid flags %#x: %w", flags, ErrEncoding)
 	}
+
+	// The actors are decoded first. They prove that the input has n entries, before the columns
+	// are allocated for that many.
 	actors, err := d.roster(section, flags&flagUUIDs, n)
 	if err != nil {
 		return nil, err
@@ -119,8 +126,11 @@ func (d *Decoder) decode(data []byte) (*body, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
+
 	if flags&flagTrimmed != 0 {
-		b.lost = lost{int64(r.uint64()), r.uint64(), true, flags&flagTainted != 0}
+		horizon := int64(r.uint64())
+		receipt := r.uint64()
+		b.lost = lost{horizon: horizon, receipt: receipt, trimmed: true, tainted: flags&flagTainted != 0}
 		if b.tainted && b.receipt != 0 {
 			r.fail("receipt is marked as unknown but is nonzero")
 		}
@@ -129,6 +139,12 @@ func (d *Decoder) decode(data []byte) (*body, error) {
 		r.fail(fmt.Sprintf("%d unexpected bytes after the clock", len(data)-r.at))
 	}
 	return b, r.err
+}
+
+// validFlags reports whether all flags are known, and only a trimmed clock is marked as tainted.
+func validFlags(flags byte) bool {
+	trimmed, tainted := flags&flagTrimmed != 0, flags&flagTainted != 0
+	return flags&^flagsKnown == 0 && (trimmed || !tainted)
 }
 
 // section returns the actor section of n entries.
