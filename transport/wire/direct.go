@@ -42,15 +42,26 @@ const (
 const mismatch = -1
 
 // chooseOp sets p.op, without regard to the types within p.
+// It leaves opNone for a type that needs the general decoder.
 func (p *plan) chooseOp() {
 	t, kind := p.typ, p.typ.Kind()
+	unmarshals := implements[cbor.Unmarshaler](t) || implements[encoding.BinaryUnmarshaler](t)
 	switch {
-	case t == reflect.TypeFor[time.Time]():
+	case t == reflect.TypeFor[time.Time](): // first, because it has UnmarshalBinary
 		p.op = opTime
-	case implements[cbor.Unmarshaler](t), implements[encoding.BinaryUnmarshaler](t), p.custom:
+	case unmarshals || p.custom:
+		p.op = opNone // match cannot predict the result of custom decoding, and fill must not fail
 	case p.form == formLibrary && (kind == reflect.Float32 || kind == reflect.Float64):
 		p.op = opFloat
-	case p.form != formKind:
+	case p.form == formKind:
+		p.chooseKindOp()
+	}
+}
+
+// chooseKindOp is chooseOp for a type that is encoded by its [reflect.Kind].
+func (p *plan) chooseKindOp() {
+	t, kind := p.typ, p.typ.Kind()
+	switch {
 	case kind == reflect.Bool:
 		p.op = opBool
 	case reflect.Int <= kind && kind <= reflect.Int64:
@@ -59,6 +70,8 @@ func (p *plan) chooseOp() {
 		p.op, p.max = opUint, math.MaxUint64>>(64-t.Bits())
 	case kind == reflect.String:
 		p.op = opString
+
+	// Bytes are encoded as one string, and other elements as an array.
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		p.op = opBytes
 	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
@@ -67,8 +80,12 @@ func (p *plan) chooseOp() {
 		p.op = opSlice
 	case kind == reflect.Array:
 		p.op = opArray
+
+	// match finds duplicate keys by comparing their encodings.
 	case kind == reflect.Map && hasUniqueEncoding(t.Key().Kind()):
 		p.op = opMap
+
+	// fill must be able to set every field, and must select the same ones as the library.
 	case kind == reflect.Struct && !p.exposes && !p.oddKeys():
 		p.op = opStruct
 	case kind == reflect.Pointer && t.Elem().Kind() != reflect.Pointer:
@@ -94,12 +111,14 @@ func (p *plan) oddKeys() bool {
 // the limits and is an encoding of p's type that fill can store. It returns the position
 // after the item, or a negative one.
 func (d *valueDecoder) match(p *plan, r reader, at, depth int) (next int) {
-	if uint(at) >= uint(len(r)) {
+	if uint(at) >= uint(len(r)) { // also true for the negative position of an earlier failure
 		return mismatch
 	}
 	if r[at] == itemNull && p.nullable() {
 		return at + 1
 	}
+
+	// A failed read returns a negative position, so returning next also reports that failure.
 	switch p.op {
 	case opBool:
 		if r[at] == simpleFalse || r[at] == simpleTrue {
@@ -112,11 +131,16 @@ func (d *valueDecoder) match(p *plan, r reader, at, depth int) (next int) {
 		_, next = r.uint(at, p.max)
 		return next
 	case opFloat:
-		if r[at] >= itemFloat16 && (r[at] < itemFloat64 || p.typ.Kind() == reflect.Float64) {
+		// The general decoder handles NaN, and a float64 that might overflow a float32.
+		isFloat := r[at] >= itemFloat16 // simple rejects the bytes above itemFloat64
+		fits := r[at] < itemFloat64 || p.typ.Kind() == reflect.Float64
+		if isFloat && fits {
 			if next = r.simple(at); next >= 0 && !math.IsNaN(floatOf(r[at:])) {
 				return next
 			}
 		}
+
+	// The content of a string is checked here, because fill cannot fail.
 	case opString:
 		if s, next := r.string(at, majorText, plainMax); isASCII(s) || utf8.Valid(s) {
 			return next
@@ -133,8 +157,9 @@ func (d *valueDecoder) match(p *plan, r reader, at, depth int) (next int) {
 		if s, next := r.bytes(at, plainMax); len(s) == p.typ.Len() {
 			return next
 		}
+
 	case opPointer:
-		return d.match(p.elem, r, at, depth)
+		return d.match(p.elem, r, at, depth) // a pointer adds no level to the encoding
 	case opSlice, opArray, opMap, opStruct:
 		if depth < NestMax {
 			return d.matchContainer(p, r, at, depth+1)
@@ -195,39 +220,45 @@ func (d *valueDecoder) matchContainer(p *plan, r reader, at, depth int) int {
 // lacks, and reuses pointers and the capacity of slices other than byte slices.
 func (p *plan) fill(v reflect.Value, data []byte) []byte {
 	if data[0] == itemNull {
-		if p.op != opTime {
+		if p.op != opTime { // the library leaves a time unchanged
 			v.SetZero()
 		}
 		return data[1:]
 	}
+
+	// n is the value of an integer, the length of a string, or the size of a container.
 	major, n, rest := splitHead(data)
 	switch p.op {
 	case opBool:
 		v.SetBool(data[0] == simpleTrue)
 	case opInt:
 		if major == majorNegInt {
-			n = ^n
+			n = ^n // the item stands for -1 - n
 		}
 		v.SetInt(int64(n))
 	case opUint:
 		v.SetUint(n)
 	case opFloat:
 		v.SetFloat(floatOf(data))
+
 	case opString:
 		v.SetString(string(rest[:n]))
 		return rest[n:]
 	case opTime:
 		t, _ := reflect.TypeAssert[*time.Time](v.Addr())
-		*t, _ = parseTime(rest[:n])
+		*t, _ = parseTime(rest[:n]) // match has checked it
 		return rest[n:]
 	case opBytes:
+		// The value must not alias data, which the caller may reuse.
 		s := rest[:n]
 		b := make([]byte, len(s))
 		copy(b, s)
 		v.SetBytes(b)
 		return rest[n:]
 	case opByteArray:
-		return rest[copy(v.Bytes(), rest):]
+		copied := copy(v.Bytes(), rest)
+		return rest[copied:]
+
 	case opPointer:
 		if v.IsNil() {
 			v.Set(reflect.New(p.elem.typ))

@@ -320,10 +320,13 @@ func (e *valueEncoder) sortPairs(first int, unique bool) error {
 	return nil
 }
 
+// structValue encodes the struct v as a map, or as an array if it has the toarray option.
 func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 	if p.exposes && !v.CanAddr() {
-		v = addressable(v)
+		v = addressable(v) // an unexported embedded field is read through its address
 	}
+
+	// The head is written for all fields, and corrected at the end if their number differs.
 	major, n := byte(majorMap), len(p.fields)
 	if p.toArray {
 		major = majorArray
@@ -332,6 +335,7 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 	if err := e.open(major, n, depth); err != nil {
 		return err
 	}
+
 	body := len(e.out)
 	for i := range p.fields {
 		f := &p.fields[i]
@@ -339,6 +343,7 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 		var err error
 		switch {
 		case e.sparse && !p.toArray && isAbsent(fieldAt(v, f.index, false)):
+			// The field is omitted. In an array, that would shift the later ones.
 		case f.simple:
 			e.out = f.appendKey(e.out)
 			err = e.kind(f.plan, v.Field(f.index[0]), depth+1)
@@ -348,12 +353,15 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 		if err != nil {
 			return within("."+f.name, err)
 		}
-		if len(e.out) == start {
+
+		if omitted := len(e.out) == start; omitted {
 			n--
 		} else if e.marks && f.mayNeedMark(e.out[start:]) && !e.foreign {
-			e.mark(f, v, start)
+			e.mark(f, v, start) // tells a set value that looks zero from an absent field
 		}
 	}
+
+	// Extra entries can take the map beyond the limit that open has checked.
 	if p.hidden != nil || p.unknown != nil {
 		extra, err := e.extraFields(p, v, body, depth+1)
 		n += extra
@@ -364,6 +372,8 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 			return err
 		}
 	}
+
+	// The new head may have another length, so it cannot simply overwrite the old one.
 	if n != len(p.fields) {
 		var scratch [9]byte
 		e.out = slices.Replace(e.out, head, body, appendHead(scratch[:0], major, uint64(n))...)

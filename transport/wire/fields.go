@@ -102,6 +102,7 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 }
 
 // addFields adds the direct fields of e to p.fields, next or omitted.
+// next collects the embedded structs whose fields are promoted, for the next level of the search.
 func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omittedField) ([]embedding, []omittedField) {
 	for i := range e.typ.NumField() {
 		sf := e.typ.Field(i)
@@ -112,14 +113,18 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 			}
 			continue
 		}
+
+		// An embedded struct may have exported fields even if its type is unexported.
 		tag := cmp.Or(sf.Tag.Get("cbor"), sf.Tag.Get("json"))
 		embeds := sf.Anonymous && indirect(sf.Type).Kind() == reflect.Struct
-		if tag == "-" || !sf.IsExported() && !embeds {
+		private := !sf.IsExported() && !embeds
+		if tag == "-" || private {
 			if holdsData(sf) {
 				omitted = append(omitted, omittedField{f.name, f.index})
 			}
 			continue
 		}
+
 		options := strings.Split(tag, ",")
 		name, options := options[0], options[1:]
 		if !sf.IsExported() && sf.Type.Kind() == reflect.Pointer {
@@ -130,34 +135,45 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 				next = append(next, embedding{indirect(sf.Type), f.name + ".", f.index})
 				continue
 			}
+			// It has no field to promote, so it becomes one field, which the library does not see.
 			f.embedded, p.custom = true, true
 		}
 		p.exposes = p.exposes || !sf.IsExported()
-		name = cmp.Or(name, sf.Name)
-		f.key = append(appendHead(nil, majorText, uint64(len(name))), name...)
-		valid := utf8.ValidString(name)
-		if slices.Contains(options, "keyasint") {
-			n, err := strconv.Atoi(name)
-			f.key, valid = appendInt(nil, int64(n)), err == nil || p.toArray
-			p.oddInt = p.oddInt || strconv.Itoa(n) != name
-			if err != nil {
-				f.key = append(f.key, name...) // unused in an array, but must stay distinct
-			}
-		}
-		if !valid {
-			p.form, p.err = formInvalid, fmt.Errorf("type %v: invalid key %q of field %s", p.typ, name, f.name)
-		}
-		if len(f.key) <= 8 {
-			var padded [8]byte
-			copy(padded[:], f.key)
-			f.word, f.mask = binary.LittleEndian.Uint64(padded[:]), math.MaxUint64>>(64-8*len(f.key))
-		}
+
+		p.setKey(&f, cmp.Or(name, sf.Name), options)
 		f.plan, f.tagged = b.plan(sf.Type), tag != ""
 		f.omitEmpty, f.omitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
 		f.hasIsZero = implements[isZeroer](sf.Type) || sf.Type.Implements(reflect.TypeFor[isZeroer]())
 		p.fields = append(p.fields, f)
 	}
 	return next, omitted
+}
+
+// setKey encodes name as the key of the field f, according to the options of its tag. An invalid
+// key makes p invalid.
+func (p *plan) setKey(f *field, name string, options []string) {
+	f.key = append(appendHead(nil, majorText, uint64(len(name))), name...)
+	valid := utf8.ValidString(name)
+	if slices.Contains(options, "keyasint") {
+		n, err := strconv.Atoi(name)
+		f.key = appendInt(nil, int64(n))
+		valid = err == nil || p.toArray
+		p.oddInt = p.oddInt || strconv.Itoa(n) != name
+		if err != nil {
+			f.key = append(f.key, name...) // unused in an array, but must stay distinct
+		}
+	}
+	if !valid {
+		p.form, p.err = formInvalid, fmt.Errorf("type %v: invalid key %q of field %s", p.typ, name, f.name)
+	}
+
+	// A short key is compared and appended as one word.
+	if len(f.key) <= 8 {
+		var padded [8]byte
+		copy(padded[:], f.key)
+		f.word = binary.LittleEndian.Uint64(padded[:])
+		f.mask = math.MaxUint64 >> (64 - 8*len(f.key))
+	}
 }
 
 // resolveConflicts sorts the fields by key. Of several fields with one key, it keeps

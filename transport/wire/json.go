@@ -43,8 +43,8 @@ type JSONOptions struct {
 	// MaxBytes limits the size of the result. The default is no limit.
 	MaxBytes int
 
-	// RefuseNull makes null an error where Type has a number, a string or another value that is never
-	// encoded as null. The default leaves it to [Unmarshal], which ignores such a null.
+	// RefuseNull makes null an error where Type has a number, a string or another value that is
+	// never encoded as null. The default leaves it to [Unmarshal], which ignores such a null.
 	RefuseNull bool
 }
 
@@ -291,6 +291,8 @@ func (r jsonReader) object(dst []byte, p *plan, base baseItem, depth int) ([]byt
 	case p != nil && p.typ == reflect.TypeFor[big.Int](): // as a struct, it would decode to 0
 		return nil, errors.New("got an object, want an integer for a big.Int")
 	}
+
+	// The members are converted at the end of dst, in the order of the input.
 	start, members := len(dst), base.members()
 	var entries []jsonEntry
 	edited := false
@@ -303,34 +305,40 @@ func (r jsonReader) object(dst []byte, p *plan, base baseItem, depth int) ([]byt
 			return nil, err
 		}
 		name, _ := token.(string)
-		key, valuePlan, err := r.memberKey(name, p, depth+1)
+
 		old, existed := members[name]
+		key, valuePlan, err := r.memberKey(name, p, depth+1)
 		if existed {
-			key = old.key
+			key = old.key // the name in JSON shows neither the key's type nor its mark
 		} else if err != nil {
 			return nil, within("[key]", err)
 		}
+
 		e := jsonEntry{name: name, key: len(dst), value: len(dst) + len(key)}
-		if dst, err = r.value(append(dst, key...), valuePlan, old.value, depth+1); err != nil {
+		dst = append(dst, key...)
+		if dst, err = r.value(dst, valuePlan, old.value, depth+1); err != nil {
 			return nil, within("."+Cut(name, 64), err)
 		}
 		cleared := existed && dst[e.value] == itemNull && old.value[0] != itemNull
 		if cleared && p.hasKind(reflect.Struct) { // the field is no longer set, so it loses its mark
 			dst = slices.Replace(dst, e.key, e.value, canonicalKey(key)...)
-			e.value = len(dst) - 1
+			e.value = len(dst) - 1 // null is one byte
 		}
 		e.end = len(dst)
 		entries = append(entries, e)
 		edited = edited || !bytes.Equal(dst[e.value:], old.value)
 	}
+
+	// The finished map replaces them.
 	item, err := sortedMap(dst, entries)
 	if err != nil {
 		return nil, err
 	}
-	if members != nil && len(members) == len(entries) && !edited {
+	unchanged := members != nil && len(members) == len(entries) && !edited
+	if unchanged {
 		item = base // a type with MarshalCBOR may have its own order
 	}
-	_, err = r.tokens.Token()
+	_, err = r.tokens.Token() // the closing brace
 	return append(dst[:start], item...), err
 }
 

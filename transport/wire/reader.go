@@ -55,13 +55,17 @@ func decodeFailure(p int) (at int, err error) {
 // number reads the head of an item of the given major type, and returns its argument. It rejects a
 // head that has no argument, is not in shortest form, or exceeds limit.
 func (r reader) number(p int, major byte, limit uint64) (n uint64, next int) {
-	if uint(p) >= uint(len(r)) {
+	if uint(p) >= uint(len(r)) { // also true for the negative position of an earlier failure
 		return 0, malformed(p)
 	}
+
+	// An argument below 24 is in the first byte. For another major type, info is at least 32.
 	info := r[p] - major
 	if n = uint64(info); n < 24 && n <= limit {
 		return n, p + 1
 	}
+
+	// A larger one follows in 1, 2, 4 or 8 bytes. least is the smallest that needs that many.
 	least, left := uint64(0), len(r)-p
 	switch {
 	case info == 24 && left > 1:
@@ -77,6 +81,7 @@ func (r reader) number(p int, major byte, limit uint64) (n uint64, next int) {
 	default: // another major type, no argument, or truncated
 		return 0, malformed(p)
 	}
+
 	switch {
 	case n < least:
 		return 0, malformed(p)
