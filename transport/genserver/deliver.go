@@ -13,6 +13,8 @@ import (
 func (ep *endpoint) AdmitsObservers() bool { return ep.observable.Load() }
 
 // Deliver implements [transport.Service].
+// It reports false only if the mailbox is full under the policy Block. The kernel then keeps the
+// request, and offers it again when the link is resumed. A refused request counts as taken.
 func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 	event, value, err := parseBody(d.Body)
 	if err != nil {
@@ -25,41 +27,61 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		return true
 	}
 	if o := (origin{via: via}); !d.Call.IsZero() && o.waits(ep.addr) {
+		// This server is waiting for the caller, so the call would deadlock.
 		ep.refuse(d, transport.ErrCallCycle)
 		return true
 	}
+
 	lane := laneNormal
 	if d.Urgent {
 		lane = laneUrgent
 	}
 	size := clampSize(len(value) + len(d.Hdr) + pairSize*(len(via)+len(trace)))
+
+	// Each of blockLink, accept and offer releases this lock.
 	ep.mu.Lock()
 	if ep.deadlines.hasPassed(d.Deadline) {
 		ep.mu.Unlock()
 		ep.refuse(d, transport.ErrTimeout)
 		return true
 	}
-	accept := !ep.draining && ep.box.hasCapacity(size)
-	if !accept {
-		ep.makeSpace()
-		accept = !ep.draining && ep.box.hasCapacity(size)
+	hasCapacity := !ep.draining && ep.box.hasCapacity(size)
+	if !hasCapacity {
+		ep.makeSpace() // it may unlock ep, so draining is read again
+		hasCapacity = !ep.draining && ep.box.hasCapacity(size)
 	}
-	if !accept && !ep.draining && ep.box.policy() == Block && !(ep.box.hasTurn(d.Link) && ep.box.fits(size)) {
+	if !hasCapacity && ep.mustBlockLocked(d.Link, size) {
 		ep.blockLink(d.Link, size)
 		return false
 	}
+
+	// A short message in a long queue must not keep a whole read buffer alive.
 	if d.Sparse && len(value) <= copyMax && ep.box.arrived(lane) >= copyAfter {
 		value = bytes.Clone(value)
 	}
 	it := item{event: ep.intake.intern(event), from: ep.intake.sourceOf(d), size: size}
 	ep.fill(&it, d, value, via, trace)
-	if accept {
+
+	if hasCapacity {
 		ep.accept(d, lane, it)
-	} else if _, err := ep.offer(lane, it, nil); err != nil {
+		return true
+	}
+	// The server is draining, the policy drops or rejects a message, or it is this link's turn.
+	if _, err := ep.offer(lane, it, nil); err != nil {
 		it.release()
 		ep.refuse(d, err)
 	}
 	return true
+}
+
+// mustBlockLocked reports whether a link must wait with a message for which the mailbox has no
+// capacity. The link that is being resumed goes ahead of the blocked senders, if its message fits.
+func (ep *endpoint) mustBlockLocked(link transport.LinkID, size uint32) bool {
+	if ep.draining || ep.box.policy() != Block {
+		return false
+	}
+	goesAhead := ep.box.hasTurn(link) && ep.box.fits(size)
+	return !goesAhead
 }
 
 // accept queues a message for which the mailbox has capacity, and unlocks ep. A sleeping
