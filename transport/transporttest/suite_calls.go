@@ -111,20 +111,20 @@ func testCalls(s *suite) {
 		mu.Lock()
 		handled[numberOf(d.Body)]++
 		mu.Unlock()
-		switch numberOf(d.Body) % 6 {
-		case 0, 1:
+		switch numberOf(d.Body) % replyKinds {
+		case replies, alsoReplies:
 			_ = d.Call.Reply(d.Body)
-		case 2:
+		case fails:
 			_ = d.Call.Fail("own-code", "text", []byte("data"))
-		case 3: // answers twice
+		case repliesTwice:
 			_ = d.Call.Reply(d.Body)
 			_ = d.Call.Fail("late", "", nil)
-		case 4: // answers too late
+		case repliesLate:
 			open.Go(func() {
 				time.Sleep(time.Second)
 				_ = d.Call.Reply(d.Body)
 			})
-		case 5: // never answers
+		case neverReplies:
 		}
 	}})
 	var work sync.WaitGroup
@@ -166,30 +166,34 @@ func testCalls(s *suite) {
 }
 
 // canceled reports whether testCalls cancels call i.
-func canceled(i uint64) bool { return i%12 == 5 }
+func canceled(i uint64) bool { return i%(2*replyKinds) == neverReplies }
 
 // call makes one call of testCalls and checks how it ends.
 func (s *suite) call(a *node, i uint64) {
 	ctx, cancel := context.Background(), context.CancelFunc(func() {})
-	kind := i % 6
+	kind := i % replyKinds
 	switch {
 	case canceled(i):
 		ctx, cancel = context.WithCancel(ctx)
 		time.AfterFunc(20*time.Millisecond, cancel)
-	case kind >= 4:
+	case kind == repliesLate || kind == neverReplies:
 		ctx, cancel = context.WithTimeout(ctx, 20*time.Millisecond)
 	}
 	defer cancel()
+
 	m := numbered(i, 8)
 	got, err := a.Call(ctx, "b", "box", m)
+
 	var remote *transport.RemoteError
 	switch kind {
-	case 0, 1, 3:
+	case replies, alsoReplies, repliesTwice:
 		if err != nil || !bytes.Equal(got.Body, m.Body) {
 			s.Errorf("call %d: %x, %v", i, got.Body, err)
 		}
-	case 2:
-		if !errors.As(err, &remote) || remote.Code != "own-code" || remote.Text != "text" || string(remote.Data) != "data" {
+	case fails:
+		intact := errors.As(err, &remote) &&
+			remote.Code == "own-code" && remote.Text == "text" && string(remote.Data) == "data"
+		if !intact {
 			s.Errorf("call %d: got %v, want the handler's error", i, err)
 		}
 	default:
@@ -197,14 +201,28 @@ func (s *suite) call(a *node, i uint64) {
 		if ctx.Err() == context.Canceled {
 			want = transport.ErrCanceled
 		}
-		switch undone := transport.NotDelivered(err); {
-		case !errors.Is(err, want) || undone && s.harness.Bubble:
-			s.Errorf("unanswered call %d: %v, NotDelivered %v, want %v and false", i, err, undone, want)
-		case undone: // on a busy machine the call can end before it is sent; retrying is safe
+
+		// On a busy machine the call can end before it is sent, and retrying is then safe. On a
+		// fake clock it cannot.
+		switch unsent := transport.NotDelivered(err); {
+		case !errors.Is(err, want) || unsent && s.harness.Bubble:
+			s.Errorf("unanswered call %d: %v, NotDelivered %v, want %v and false", i, err, unsent, want)
+		case unsent:
 			s.call(a, i)
 		}
 	}
 }
+
+// The handler of testCalls treats call i according to i % replyKinds.
+const (
+	replies = iota
+	alsoReplies
+	fails
+	repliesTwice
+	repliesLate
+	neverReplies
+	replyKinds
+)
 
 // testMissingName checks that a call to an unregistered name fails about as fast as a successful call
 // returns. It compares the fastest of 20 calls each, to tolerate scheduling delays.

@@ -16,6 +16,8 @@ func testWrongCookie(s *suite) {
 	a, b := s.pair()
 	box := b.serve("box", &service{answer: echo})
 	unauthenticated := s.start("unauthenticated", func(c *transport.Config) { c.Cookie = cookie2 })
+
+	// Every handshake fails, without revealing b's ID.
 	for range 3 {
 		id, err := unauthenticated.Connect(context.Background(), s.fabric.Addr("b"))
 		if err == nil || id != "" {
@@ -25,6 +27,8 @@ func testWrongCookie(s *suite) {
 			s.Errorf("a node with the wrong cookie got the error %q", text)
 		}
 	}
+
+	// Neither a request's own dial nor a dial in the other direction succeeds.
 	if err := unauthenticated.Know("b", s.fabric.Addr("b")); err != nil {
 		s.Fatal(err)
 	}
@@ -39,6 +43,8 @@ func testWrongCookie(s *suite) {
 	if n := box.count(); n != 0 {
 		s.Errorf("%d messages arrived from a node with the wrong cookie", n)
 	}
+
+	// The attempts leave no peer behind. The only link is the one between a and b.
 	for _, n := range []*node{a, b} {
 		for _, p := range n.Peers() {
 			if p.ID == "unauthenticated" {
@@ -55,6 +61,8 @@ func testWrongCookie(s *suite) {
 			s.Errorf("a node with the wrong cookie has the peer %+v", p)
 		}
 	}
+
+	// That link still works.
 	if _, err := a.Call(context.Background(), "b", "box", numbered(3, 8)); err != nil {
 		s.Errorf("call from an authenticated node: %v", err)
 	}
