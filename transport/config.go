@@ -294,6 +294,14 @@ func (c *Config) validate() error {
 	if err := validName(c.ID); err != nil {
 		return fmt.Errorf("transport: %w: ID: %w", ErrConfig, err)
 	}
+	if err := cmp.Or(c.validateRanges(), c.validateConstraints()); err != nil {
+		return err
+	}
+	return cmp.Or(c.Relay.validate(), c.validateKeys(), c.validateInsecure())
+}
+
+// validateRanges checks the bounds that all durations, and all counts, have in common.
+func (c *Config) validateRanges() error {
 	durations := []struct {
 		name  string
 		value time.Duration
@@ -306,6 +314,7 @@ func (c *Config) validate() error {
 			return fmt.Errorf("transport: %w: %s is %v; it must not be negative", ErrConfig, d.name, d.value)
 		}
 	}
+
 	counts := []struct {
 		name  string
 		value int
@@ -318,6 +327,11 @@ func (c *Config) validate() error {
 			return fmt.Errorf("transport: %w: %s is %d; it must be between 0 (the default) and %d", ErrConfig, n.name, n.value, 1<<30)
 		}
 	}
+	return nil
+}
+
+// validateConstraints checks the rules of individual fields, and those between fields.
+func (c *Config) validateConstraints() error {
 	switch {
 	case c.Cookie == "" && !c.Insecure && c.Keys == nil:
 		return fmt.Errorf("transport: %w: missing Cookie; generate one with NewCookie", ErrConfig)
@@ -332,7 +346,7 @@ func (c *Config) validate() error {
 	case len(c.App) > appMax:
 		return fmt.Errorf("transport: %w: App of %d bytes exceeds the limit of %d", ErrConfig, len(c.App), appMax)
 	}
-	return cmp.Or(c.Relay.validate(), c.validateKeys(), c.validateInsecure())
+	return nil
 }
 
 const appMax = 256 // bytes of Config.App

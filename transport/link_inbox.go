@@ -234,44 +234,50 @@ func (in *inbox) endRequests() bool {
 // deliver passes a request to its service. It adds the request to the backlog instead
 // if the body is incomplete, the service is full or has yet to start, or earlier requests
 // are waiting.
+//
+// s is nil if no service has the name, and body is nil if d has the whole body. bytes is the
+// request's share of the window. An error ends the link; a rejected request is not an error.
 func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
 	if in.ended {
 		return protocolError("request on a retired connection")
 	}
+
 	if r := in.link.restriction.Load(); r != nil && r.refuses(name, d.Call.IsZero()) {
 		in.reject(name, d, ErrDenied, r.Reason)
-		in.stop(body)
-		in.accept(bytes)
+		in.discard(bytes, body)
 		return nil
 	}
 	if in.link.about.Role == RoleObserver && hiddenFromObservers(name, s) {
 		in.reject(name, d, ErrDenied, ErrDenied.Error())
-		in.stop(body)
-		in.accept(bytes)
+		in.discard(bytes, body)
 		return nil
 	}
+
+	// A request must not overtake those that wait for the same service and lane.
 	backlog := &in.link.peer.backlog
 	key := backlogKey{name, d.Urgent}
 	var start StartFunc
 	if !backlog.holds(key) {
-		if s == nil && body == nil && backlog.mayStart() {
+		complete := body == nil
+		if s == nil && complete && backlog.mayStart() {
 			start = in.link.k.registry.starterOf(name, d)
 		}
 		if s == nil && start == nil {
 			in.refuse(name, d, ErrNoServer)
-			in.stop(body)
-			in.accept(bytes)
+			in.discard(bytes, body)
 			return nil
 		}
-		if s != nil && body == nil && s.Deliver(d) {
+		if s != nil && complete && s.Deliver(d) {
 			in.accept(bytes)
 			return nil
 		}
 	}
+
+	// The window alone does not bound the backlog, which outlives the link: each new link
+	// gives the sender another window.
 	if backlog.isFull() {
 		in.refuse(name, d, ErrOverload)
-		in.stop(body)
-		in.accept(bytes)
+		in.discard(bytes, body)
 		return nil
 	}
 	if body != nil {
@@ -279,6 +285,9 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 			return err
 		}
 	}
+
+	// The request can be acknowledged now. It keeps its share of the window while it waits,
+	// which applies backpressure to the sender.
 	in.accepted.Add(1)
 	in.window.waiting.Add(int64(bytes))
 	if len(d.Body) <= copyMax && d.Buffer != unpooled {
@@ -288,11 +297,13 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	return nil
 }
 
-// stop tells the peer to stop sending the body, if any, of a rejected request.
-func (in *inbox) stop(body *assembly) {
+// discard finishes a rejected request of n bytes, and tells the peer to stop sending its body, if
+// any. The request still counts as accepted, because acknowledgments are cumulative.
+func (in *inbox) discard(n int, body *assembly) {
 	if body != nil {
 		in.link.stopStream(body.sid)
 	}
+	in.accept(n)
 }
 
 // refuse rejects a request with ErrNoServer or ErrOverload. Any goroutine may call it.

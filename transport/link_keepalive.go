@@ -52,32 +52,44 @@ func (k *Kernel) tick() {
 // link that is not attached.
 func (l *link) check(now int64) {
 	read := l.lastRead.Load()
-	if !l.attached.Load() || read == l.stillAt && !l.used.Load() {
+	atRest := read == l.stillAt && !l.used.Load()
+	if !l.attached.Load() || atRest {
 		return
 	}
 	l.stillAt = 0
+
 	if l.retired.Load() {
 		l.tellRetired()
 	}
 	l.out.stopIdleWriter()
 	l.out.releaseWindow(now)
+
+	// With QuietIdle, a link is pinged only while something waits for the peer.
 	c := &l.k.config
-	closes := c.IdleTimeout > 0 && l.about.Initiator
-	busy := (closes || c.QuietIdle) && l.isBusy(now)
+	silent := time.Duration(now - read)
+	closesWhenIdle := c.IdleTimeout > 0 && l.about.Initiator
+	busy := (closesWhenIdle || c.QuietIdle) && l.isBusy(now) // only these two settings need it
 	watched := !c.QuietIdle || busy || l.out.awaitsAck() || l.retired.Load()
-	if !l.checkSilence(now, time.Duration(now-read), watched) {
+	if !l.checkSilence(now, silent, watched) {
 		return
 	}
-	// Another link would give a blocked sender another window, until the peer rejects the backlog.
-	if l.used.Swap(false) || closes && (busy || l.out.awaitsCredit()) {
+
+	// A link with a blocked sender is not idle. Another link would give that sender another
+	// window, until the peer rejects the backlog.
+	used := l.used.Swap(false)
+	if used || closesWhenIdle && (busy || l.out.awaitsCredit()) {
 		l.usedAt = now
 	}
+
 	idle := time.Duration(now - l.usedAt)
+	expired := closesWhenIdle && idle >= c.IdleTimeout
+	closing := l.leaves.Load() || l.retired.Load()
 	switch {
-	case closes && idle >= c.IdleTimeout && !l.leaves.Load() && !l.retired.Load() && !l.peer.isKept():
+	case expired && !closing && !l.peer.isKept():
 		l.k.spawn(func() { l.dismiss(retireIdle) })
 	case idle >= restAfter:
-		if l.rest(read, time.Duration(now-read)) && !watched && !closes {
+		rested := l.rest(read, silent)
+		if rested && !watched && !closesWhenIdle {
 			l.stillAt = read // skip the checks until the link is used or data arrives
 		}
 	}

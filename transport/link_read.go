@@ -276,12 +276,16 @@ func (in *inbox) handleRejected(m *wire.Msg) error {
 }
 
 // handle dispatches a message whose frame is n bytes long.
+// An error ends the link.
 func (in *inbox) handle(m *wire.Msg, n int) error {
 	l := in.link
 	if m.Kind != wire.KindReply {
 		in.completeReplies() // m must not overtake them, because the first reply to a call wins
 	}
+
 	switch m.Kind {
+	// Requests and their results. use keeps the link from being closed as idle, and charge
+	// fails if the sender has exceeded its window.
 	case wire.KindCall, wire.KindCast:
 		l.use()
 		if err := in.window.charge(l, n); err != nil {
@@ -307,20 +311,27 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		return in.handleNamed(m)
 	case wire.KindName:
 		return in.announce(m.Dst.Index, m.Dst.Text)
+
+	// Streams and flow control.
 	case wire.KindData, wire.KindEnd, wire.KindStop, wire.KindCredit:
 		return in.handleStream(m)
 	case wire.KindBlocked:
 		in.window.handleBlocked(l, in.now)
 	case wire.KindRelease:
 		return in.window.handleRelease(l, m.Count)
+
+	// The end of a monitor.
 	case wire.KindDown:
-		in.flush() // the callback may be slow
+		// The callback may be slow, so the requests that arrived before it must not wait for it.
+		in.flush()
 		in.spawnInline()
 		if mon := l.monitors.take(m.Corr); mon != nil {
 			mon.handleDown(registration{l, m.Corr}, &RemoteError{Code: string(m.Code), Text: string(m.Text)})
 		}
 	case wire.KindDemonitor:
 		l.k.registry.unwatch(CallRef{l, m.Corr})
+
+	// The link itself. Pings and pongs also acknowledge requests.
 	case wire.KindPing:
 		l.out.controlNow(func(b []byte) []byte { return wire.AppendPong(b, m.Seq, in.acknowledge()) })
 		return l.out.handleAck(m.Count)

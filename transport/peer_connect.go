@@ -51,10 +51,13 @@ func (p *peer) connectNow(cut bool) {
 // failed.
 func (p *peer) dialLoop() {
 	defer p.k.forget(p)
-	least := p.k.config.Backoff.Min // between attempts, in case the node closes every connection
+
+	// Attempts start at least this far apart, in case the node closes every connection.
+	spacing := p.k.config.Backoff.Min
 	for {
 		p.mu.Lock()
-		if p.link != nil || p.k.ctx.Err() != nil || p.addr == "" {
+		done := p.link != nil || p.k.ctx.Err() != nil || p.addr == ""
+		if done {
 			p.endDialing()
 			p.mu.Unlock()
 			return
@@ -62,38 +65,50 @@ func (p *peer) dialLoop() {
 		if p.failed != nil && !p.named {
 			p.findLocked() // queued casts would otherwise keep an old address dialed
 		}
+
 		addr := p.addr
 		now := time.Now()
-		pause := p.tried.Add(least).Sub(now)
+		pause := p.tried.Add(spacing).Sub(now)
+		due := pause <= 0
 		var ctx context.Context
-		if pause <= 0 {
-			p.tried, least = now, p.k.config.Backoff.Min
-			select {
-			case <-p.redial: // this attempt answers the request
-			default:
-			}
-			ctx, p.stopDial = context.WithCancelCause(p.k.ctx)
+		if due {
+			ctx = p.beginAttemptLocked(now)
+			spacing = p.k.config.Backoff.Min
 		}
 		p.mu.Unlock()
-		if ctx != nil {
+
+		if due {
 			err := p.dialAny(ctx, addr)
 			if context.Cause(ctx) == errDialObsolete {
-				err = errDialObsolete
+				err = errDialObsolete // this node canceled the attempt, so it is no failure
 			}
 			if pause = p.afterDial(addr, err); pause < 0 {
 				return
 			}
 		}
+
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
-		case <-p.redial: // see connectNow
-			least = p.k.config.Backoff.Min / 20
+		case <-p.redial:
+			// connectNow ends the backoff. Some spacing remains, or its callers could dial in a busy loop.
+			spacing = p.k.config.Backoff.Min / 20
 			timer.Stop()
 		case <-p.k.ctx.Done():
 			timer.Stop()
 		}
 	}
+}
+
+// beginAttemptLocked records the start of a dial, and returns the context that p.stopDial cancels.
+func (p *peer) beginAttemptLocked(now time.Time) (ctx context.Context) {
+	p.tried = now
+	select {
+	case <-p.redial: // this attempt answers the request
+	default:
+	}
+	ctx, p.stopDial = context.WithCancelCause(p.k.ctx)
+	return ctx
 }
 
 // endDialing records that dialLoop is exiting, and wakes the waiters, which may restart
@@ -508,36 +523,53 @@ func (p *peer) agree(l *link) error {
 func (p *peer) attach(l *link, refuse func() bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
+	// The node has restarted if a link leads to another instance. fail locks p, so the links
+	// may change meanwhile, and the search starts again.
 	for old := p.earlier(l); old != nil; old = p.earlier(l) {
 		p.mu.Unlock()
 		old.fail(errReplaced)
 		p.mu.Lock()
 	}
-	if p.k.ctx.Err() != nil || p.link != nil && p.link.isAlive() || refuse() {
+	connected := p.link != nil && p.link.isAlive()
+	if p.k.ctx.Err() != nil || connected || refuse() {
 		return false
 	}
-	for _, old := range p.links { // closing links may take a while to end
+
+	// Closing links may take a while to end, but their LinkDown must precede this LinkUp.
+	for _, old := range p.links {
 		old.tellDown()
 		if p.k.relay != nil && old.retired.Load() {
 			p.k.spawn(old.yieldIfDead)
 		}
 	}
+
 	p.restrict(l)
 	l.attached.Store(true)
+
+	// l delivers requests only after the previous link's last one, which keeps them in order.
 	l.before, l.after = p.reader, make(chan struct{})
 	p.reader = l.after
+
 	p.detached.broadcast()
-	p.link, p.attempts, p.tries, p.failed = l, 0, 0, nil
+	p.link = l
+	p.attempts, p.tries, p.failed = 0, 0, nil
 	p.replacing, p.detour = false, ""
 	p.history.NoteLink(l.about.Instance, l.isRelayed())
-	if proven := p.addr != "" && (l.about.Initiator || p.isPlaced()); !proven && p.client == nil {
+
+	// An address that this node has dialed, or that Keep has set, overrides the advertised one.
+	proven := p.addr != "" && (l.about.Initiator || p.isPlaced())
+	if !proven && p.client == nil {
 		p.addr = cmp.Or(l.advertised(), p.addr)
 	}
 	if l.isRelayed() && !l.about.Initiator && p.stopDial != nil {
-		p.stopDial(errDialObsolete) // it would hang, and hold up the next attempt
+		// The peer needed a relay, so this node's own dial would hang, and delay the next attempt.
+		p.stopDial(errDialObsolete)
 	}
+
 	p.k.reportOf(l, Event{Kind: LinkUp, Node: p.id, Addr: l.about.Remote, Peer: l.about})
 	if !l.about.Initiator {
+		// The dialer waits for a first message as confirmation that its link was accepted.
 		l.out.control(func(b []byte) []byte { return wire.AppendAck(b, 0) })
 	}
 	p.open()
