@@ -10,34 +10,56 @@ import (
 // route returns the request's path below the mount point, without a leading slash.
 func (h *Handler) route(r *http.Request) string {
 	rest := strings.TrimPrefix(r.URL.Path, "/")
-	if _, ok := h.routes[rest]; ok && requestedPath(r) != r.URL.EscapedPath() {
-		return rest // the prefix has been stripped
+
+	// Behind http.StripPrefix, the path differs from the client's, and must not be cut again.
+	if _, known := h.routes[rest]; known && requestedPath(r) != r.URL.EscapedPath() {
+		return rest
 	}
+
+	// A configured prefix matches only whole segments: "ops" is no prefix of "opsx/ui".
 	if prefix := strings.Trim(h.prefix, "/"); prefix != "" {
 		if below, ok := strings.CutPrefix(rest, prefix); ok && (below == "" || below[0] == '/') {
 			return strings.TrimPrefix(below, "/")
 		}
 		return rest
 	}
+
+	// Otherwise, the pattern that the router has matched gives the mount point.
 	_, pattern, ok := strings.Cut(r.Pattern, "/") // drops the method and the host
 	if !ok {
 		return rest
 	}
 	dir, last := path.Split(pattern)
-	if last != "" && last != "*" && last != "{$}" && !strings.HasSuffix(last, "...}") {
+	endsInSlashOrWildcard := last == "" || last == "{$}" || last == "*" || strings.HasSuffix(last, "...}")
+	if !endsInSlashOrWildcard {
 		return h.routeOfExactPattern(pattern)
 	}
-	for segment := range strings.SplitSeq(dir, "/") {
+	return trimPattern(rest, dir)
+}
+
+// trimPattern removes the leading segments of rest for as long as they match those of pattern.
+func trimPattern(rest, pattern string) string {
+	for segment := range strings.SplitSeq(pattern, "/") {
 		if segment == "" {
 			break
 		}
 		first, below, _ := strings.Cut(rest, "/")
-		if literal, err := url.PathUnescape(segment); first != segment && (err != nil || first != literal) && segment[0] != '{' {
+		if !matchesSegment(segment, first) {
 			return rest
 		}
 		rest = below
 	}
 	return rest
+}
+
+// matchesSegment reports whether a segment of a path matches a nonempty segment of a pattern,
+// which is a wildcard or a possibly escaped literal.
+func matchesSegment(pattern, segment string) bool {
+	if pattern[0] == '{' || pattern == segment {
+		return true
+	}
+	literal, err := url.PathUnescape(pattern)
+	return err == nil && literal == segment
 }
 
 // routeOfExactPattern returns the route that a pattern such as "cluster/readyz" ends with.

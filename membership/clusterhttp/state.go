@@ -85,7 +85,7 @@ func (h *Handler) look(ctx context.Context) state {
 	diagnosis := diagnose(overview, now.ID)
 	v.Unhosted, v.Kinds, v.Problems = overview.unhosted, overview.totals(survey.history), diagnosis.problems
 
-	v.Sentence, v.Trouble = v.say(h.cluster.Out())
+	v.Sentence, v.Trouble = v.summary(h.cluster.Out())
 	if now.Client {
 		v.Sentence, v.Trouble = v.sayClient()
 	}
@@ -220,40 +220,53 @@ func (v *state) sayClient() (sentence string, trouble bool) {
 	return fmt.Sprintf("This client follows the ring; %d of %d members are alive.", alive, len(v.Members)), alive < len(v.Members)
 }
 
-// say returns the page's one-sentence summary of the cluster, and whether it reports a
+// summary returns the page's one-sentence summary of the cluster, and whether it reports a
 // problem.
-func (v *state) say(out bool) (sentence string, trouble bool) {
+func (v *state) summary(out bool) (sentence string, trouble bool) {
+	switch {
+	case v.Alone && out:
+		return "This node is no longer in the ring.", true
+	case v.Alone && !v.Agree:
+		return "This node has not joined a cluster yet.", true
+	case v.Alone:
+		return "This node is standalone.", false
+	}
+
 	var away []string
 	for _, m := range v.Members {
 		if m.Status != membership.StatusAlive && m.ID != v.Node {
 			away = append(away, fmt.Sprintf("%s is %s", safeID(m.ID), words(m.Status)))
 		}
 	}
-	n := len(v.Members) - len(away)
+
 	switch {
-	case out && v.Alone:
-		return "This node is no longer in the ring.", true
-	case v.Alone && !v.Agree:
-		return "This node has not joined a cluster yet.", true
-	case v.Alone:
-		return "This node is standalone.", false
-	case len(away) == 0 && v.Agree && n == 2:
-		return "Both nodes agree.", false
-	case len(away) == 0 && v.Agree:
-		return fmt.Sprintf("All %d nodes agree.", n), false
-	case len(away) == 0:
+	case len(away) > 0:
+		return v.outageSummary(away), true
+	case !v.Agree:
 		return "The ring has not converged yet: " + shortReason(v.Waiting) + ".", true
-	case len(away) > 3, len(away) > 1 && len(strings.Join(away, ", ")) > 100: // the page lists the names below
-		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
+	case len(v.Members) == 2:
+		return "Both nodes agree.", false
 	}
-	rest := fmt.Sprintf("the other %d agree", n)
+	return fmt.Sprintf("All %d nodes agree.", len(v.Members)), false
+}
+
+// outageSummary returns the summary of a cluster with unavailable members, given a phrase for each.
+func (v *state) outageSummary(away []string) string {
+	outage := strings.Join(away, ", ")
+	tooLong := len(away) > 3 || len(away) > 1 && len(outage) > 100
+	if tooLong { // the page lists the names below
+		outage = fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))
+	}
+
+	up := len(v.Members) - len(away)
+	rest := fmt.Sprintf("the other %d agree", up)
 	switch {
-	case n == 1:
+	case up == 1:
 		rest = "only this node is up"
 	case !v.Agree:
 		rest = "the others have not converged yet: " + shortReason(v.Waiting)
 	}
-	return strings.Join(away, ", ") + "; " + rest + ".", true
+	return outage + "; " + rest + "."
 }
 
 // words returns a status as the page displays it.

@@ -27,7 +27,7 @@ func TestHeadlineOfARingThatHasNotConverged(t *testing.T) {
 			{Member: membership.Member{ID: "b", Status: membership.StatusAlive}},
 			{Member: membership.Member{ID: "c", Status: tt.third}},
 		}}
-		if got, trouble := v.say(false); got != tt.want || !trouble {
+		if got, trouble := v.summary(false); got != tt.want || !trouble {
 			t.Errorf("got %q with trouble = %v, want %q with true", got, trouble, tt.want)
 		}
 	}
