@@ -147,11 +147,16 @@ func ParseMessage(data []byte) (message.Message, error) {
 	if len(data) == 0 {
 		return nil, errors.New("empty message")
 	}
+
+	// Most probes need no CBOR library.
 	if data[0] == kindPing || data[0] == kindAck {
 		if m, ok := parseProbe(data); ok {
 			return m, nil
 		}
 	}
+
+	// The library accepts null entries and records, and ones without an ID. whole rejects both
+	// in a list, and named rejects the latter in an optional field. Each keeps an earlier error.
 	switch kind, body := data[0], data[1:]; kind {
 	case kindPing:
 		p, err := parse[ping](body)
@@ -184,10 +189,14 @@ func ParseMessage(data []byte) (message.Message, error) {
 		return m, named(whole(whole(err, m.Recs), m.Entries), m.Self)
 	case kindMeet:
 		m, err := parse[message.Meet](body)
-		return m, named(named(whole(validEpoch(err, m.Epoch), m.RingIDs), m.Self, m.Peer), m.Rec)
+		err = validEpoch(err, m.Epoch)
+		err = whole(err, m.RingIDs)
+		return m, named(named(err, m.Self, m.Peer), m.Rec)
 	case kindWelcome:
 		m, err := parse[message.Welcome](body)
-		return m, named(whole(whole(whole(validEpoch(err, m.Epoch), m.Recs), m.Entries), m.RingIDs), m.Self, m.Peer)
+		err = validEpoch(err, m.Epoch)
+		err = whole(whole(err, m.Recs), m.Entries)
+		return m, named(whole(err, m.RingIDs), m.Self, m.Peer)
 	case kindNotMember:
 		m, err := parse[message.NotMember](body)
 		return m, named(err, m.Entry)

@@ -14,52 +14,70 @@ import (
 // appendProbe appends a ping or an ack that has only numeric fields and no timestamps. For any
 // other message it appends nothing, and reports false.
 func appendProbe(dst []byte, m *message.Probe) ([]byte, bool) {
-	var fields [5]uint64 // by key; key 4 is the digest
-	kind := kindPing
-	if m.Time|m.Asked != 0 {
+	if m.Time != 0 || m.Asked != 0 {
 		return dst, false
 	}
+
+	var fields [keyRound + 1]uint64 // by key; a field that is zero is omitted
+	kind := kindPing
 	switch p := m.Body.(type) {
 	case *liveness.Ping:
 		if p.For != "" || len(p.Recs) > 0 {
 			return dst, false
 		}
-		fields[0], fields[4] = uint64(p.Seq), uint64(p.Round)
+		fields[keySeq], fields[keyRound] = uint64(p.Seq), uint64(p.Round)
 	case *liveness.Ack:
 		if len(p.Recs) > 0 {
 			return dst, false
 		}
-		kind, fields[0], fields[4] = kindAck, uint64(p.Seq), uint64(p.Round)
+		kind = kindAck
+		fields[keySeq], fields[keyRound] = uint64(p.Seq), uint64(p.Round)
 		if p.Reach {
-			fields[1] = cborTrue
+			fields[keyReach] = cborTrue
 		}
 	default:
 		return dst, false
 	}
-	d := [...]uint64{m.Digest.Placement, m.Digest.Liveness, m.Digest.Broadcasts}
-	digest := count(d[:]) > 0
-	n := count(fields[:])
-	if digest {
-		n++
-	}
-	dst = append(dst, kind, cborMap|byte(n))
-	for i, v := range fields {
-		switch {
-		case i == 3 && digest:
-			dst = append(dst, 4, cborMap|byte(count(d[:])))
-			for j, v := range d {
-				if v != 0 {
-					dst = appendUint(append(dst, byte(j+1)), v)
-				}
-			}
-		case i == 1 && v != 0:
-			dst = append(dst, 2, cborTrue)
-		case v != 0:
-			dst = appendUint(append(dst, byte(i+1)), v)
+	sums := [...]uint64{m.Digest.Placement, m.Digest.Liveness, m.Digest.Broadcasts}
+	fields[keyDigest] = uint64(count(sums[:])) // the length of the digest's own map
+
+	// The keys ascend, as in the library's encoding.
+	dst = append(dst, kind, cborMap|byte(count(fields[:])))
+	for key, v := range fields {
+		if v == 0 {
+			continue
+		}
+		dst = append(dst, byte(key))
+		switch key {
+		case keyReach:
+			dst = append(dst, cborTrue)
+		case keyDigest:
+			dst = append(dst, cborMap|byte(v))
+			dst = appendSums(dst, sums[:])
+		default:
+			dst = appendUint(dst, v)
 		}
 	}
 	return dst, true
 }
+
+// appendSums appends the nonzero hashes of a digest as map entries, whose keys start at 1.
+func appendSums(dst []byte, sums []uint64) []byte {
+	for i, sum := range sums {
+		if sum != 0 {
+			dst = appendUint(append(dst, byte(i+1)), sum)
+		}
+	}
+	return dst
+}
+
+// Map keys, as in the tags of [ping] and [ack].
+const (
+	keySeq    = 1
+	keyReach  = 2 // only in an ack
+	keyDigest = 4
+	keyRound  = 5
+)
 
 // First bytes of CBOR items.
 const (
@@ -94,24 +112,18 @@ func appendUint(dst []byte, v uint64) []byte {
 // the caller then passes to the CBOR library.
 func parseProbe(data []byte) (*message.Probe, bool) {
 	r := probeReader{rest: data[1:], ok: true}
-	var fields [5]uint64
-	var d [3]uint64
+	var fields [keyRound + 1]uint64 // by key
+	var digest message.Digest
 	for n := r.mapLen(); n > 0 && r.ok; n-- {
 		switch key := r.uint(); {
-		case key == 4:
-			for k := r.mapLen(); k > 0 && r.ok; k-- {
-				if i := r.uint(); i >= 1 && i <= 3 {
-					d[i-1] = r.uint()
-				} else {
-					r.ok = false
-				}
-			}
-		case key == 2 && data[0] == kindAck:
-			fields[1] = uint64(r.byte())
-			r.ok = r.ok && fields[1] == cborTrue
-		case key == 1 || key == 5:
-			fields[key-1] = r.uint()
-			r.ok = r.ok && fields[key-1] < 1<<32
+		case key == keyDigest:
+			digest = r.digest()
+		case key == keyReach && data[0] == kindAck:
+			fields[key] = uint64(r.byte())
+			r.ok = r.ok && fields[key] == cborTrue
+		case key == keySeq || key == keyRound:
+			fields[key] = r.uint()
+			r.ok = r.ok && fields[key] < 1<<32
 		default:
 			r.ok = false
 		}
@@ -119,15 +131,20 @@ func parseProbe(data []byte) (*message.Probe, bool) {
 	if !r.ok || len(r.rest) > 0 {
 		return nil, false
 	}
-	m := &message.Probe{Digest: message.Digest{Placement: d[0], Liveness: d[1], Broadcasts: d[2]}}
+
+	m := &message.Probe{Digest: digest}
+	seq, round := uint32(fields[keySeq]), uint32(fields[keyRound])
 	if data[0] == kindPing {
-		m.Body = &liveness.Ping{Seq: uint32(fields[0]), Round: uint32(fields[4])}
+		m.Body = &liveness.Ping{Seq: seq, Round: round}
 	} else {
-		m.Body = &liveness.Ack{Seq: uint32(fields[0]), Round: uint32(fields[4]), Reach: fields[1] != 0}
+		m.Body = &liveness.Ack{Seq: seq, Round: round, Reach: fields[keyReach] != 0}
 	}
+
+	// The loop accepts duplicate keys, and numbers that are not in shortest form. Such input
+	// differs from the message's own encoding.
 	var buf [64]byte
-	same, _ := appendProbe(buf[:0], m)
-	return m, bytes.Equal(same, data) // false for a duplicate key, or a number that is not in shortest form
+	canonical, _ := appendProbe(buf[:0], m)
+	return m, bytes.Equal(canonical, data)
 }
 
 type probeReader struct {
@@ -149,6 +166,22 @@ func (r *probeReader) mapLen() int {
 	b := r.byte()
 	r.ok = r.ok && b&^0x0f == cborMap
 	return int(b &^ cborMap)
+}
+
+func (r *probeReader) digest() (d message.Digest) {
+	for n := r.mapLen(); n > 0 && r.ok; n-- {
+		switch r.uint() {
+		case 1:
+			d.Placement = r.uint()
+		case 2:
+			d.Liveness = r.uint()
+		case 3:
+			d.Broadcasts = r.uint()
+		default:
+			r.ok = false
+		}
+	}
+	return d
 }
 
 func (r *probeReader) uint() uint64 {
