@@ -59,18 +59,16 @@ func (n *Node) drainDetector(now time.Time, out *effect.Output) {
 	if n.live.IsEmpty() {
 		return
 	}
+
+	// The steps below may call the detector again, which must not append to the output that
+	// they are reading.
 	live := n.live
-	n.live = liveness.Output{Sends: n.spare} // the code below may call the detector again
+	n.live = liveness.Output{Sends: n.spare}
 	n.spare = nil
+
+	// Probes precede gossip, so that a suspect is the first to learn of the suspicion.
 	for _, s := range live.Sends {
-		m := &message.Probe{Body: s.Msg}
-		switch s.Msg.(type) {
-		case *liveness.Ping:
-			m.Digest, m.Time = n.replica.Digest(), n.mesh.AskTime(now, s.To)
-		case *liveness.Ack:
-			m.Digest = n.replica.Digest()
-		}
-		n.mesh.Send(s.To, m, out)
+		n.sendProbe(now, s, out)
 	}
 	for _, id := range live.Dials {
 		out.Link(effect.Dial, id, n.replica.AddrOf(id))
@@ -78,6 +76,7 @@ func (n *Node) drainDetector(now time.Time, out *effect.Output) {
 	for _, c := range live.Clashes {
 		out.Emit(effect.Event{Kind: effect.Clash, Node: n.replica.ID, Rec: c.Rec, Why: c.Why})
 	}
+
 	if !n.replica.Alone() {
 		for _, r := range live.Recs {
 			n.gossip.AddDetected(now, r, live.Changes)
@@ -87,16 +86,38 @@ func (n *Node) drainDetector(now time.Time, out *effect.Output) {
 		}
 	}
 	for _, c := range live.Changes {
-		n.replica.Observe(c, out)
-		n.mesh.StatusChanged(now, c, out)
-		stopped := c.New.Status == liveness.Left || c.Old != nil && c.Old.Status == liveness.Left
-		if stopped && c.New.Node != n.replica.ID && n.replica.Present(c.New.Node) {
-			n.saveLater(now, 0) // eviction depends on which members are stopped, also after a crash
-		}
+		n.applyStatusChange(now, c, out)
 	}
+
+	// Reuse the slice, unless a burst has made it large.
 	clear(live.Sends)
 	if cap(live.Sends) <= 16 {
 		n.spare = live.Sends[:0]
+	}
+}
+
+// sendProbe sends a message of the detector. Pings and acks also carry the digest of the tables,
+// for anti-entropy.
+func (n *Node) sendProbe(now time.Time, s liveness.Send, out *effect.Output) {
+	m := &message.Probe{Body: s.Msg}
+	switch s.Msg.(type) {
+	case *liveness.Ping:
+		m.Digest, m.Time = n.replica.Digest(), n.mesh.AskTime(now, s.To)
+	case *liveness.Ack:
+		m.Digest = n.replica.Digest()
+	}
+	n.mesh.Send(s.To, m, out)
+}
+
+// applyStatusChange passes a changed liveness record to the replica and the mesh.
+func (n *Node) applyStatusChange(now time.Time, c liveness.Change, out *effect.Output) {
+	n.replica.Observe(c, out)
+	n.mesh.StatusChanged(now, c, out)
+
+	// Eviction depends on which members are stopped, so that must survive a crash of this node.
+	isOrWasStopped := c.New.Status == liveness.Left || c.Old != nil && c.Old.Status == liveness.Left
+	if isOrWasStopped && c.New.Node != n.replica.ID && n.replica.Present(c.New.Node) {
+		n.saveLater(now, 0)
 	}
 }
 

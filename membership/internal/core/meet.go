@@ -72,8 +72,11 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 	}
 	f := n.facts(now)
 	in := f.FromMeet(from, m)
+
+	// A fork is decided first. Merging the other side's entries could evict live members, or
+	// this node.
 	switch f.ContestInvitation(in).Action {
-	case admission.Ignore:
+	case admission.Ignore: // the Meet lacks an entry that the decision needs; the sender will retry
 		reject(message.Busy)
 		return
 	case admission.Contest:
@@ -83,6 +86,9 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 		n.contest(now, from, false, out)
 		return
 	}
+
+	// Every verdict except Accept is a rejection. Some also act on a removal, of the sender or
+	// of this node, that the Meet has revealed.
 	in = f.Usable(in)
 	v := f.Meet(in)
 	switch v.Action {
@@ -104,11 +110,15 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 		reject(v.Reason)
 		return
 	}
+
+	// Entries can be merged only within one collection epoch.
 	if !n.catchUp(now, in, out) {
 		reject(message.Busy)
 		return
 	}
-	if f.Alone && !f.Writing && len(n.past.RingIDs) > 0 {
+
+	reenters := f.Alone && !f.Writing && len(n.past.RingIDs) > 0 // it has been in a ring before
+	if reenters {
 		n.past.JoinedAsSeed = m.Auto // saved together with the node's new entry
 	}
 	n.enter(now, in, out, func(now time.Time, err error, out *effect.Output) {
@@ -119,6 +129,9 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 			reject(message.Busy)
 			return
 		}
+
+		// The facts are read again, because the sender's removal may have arrived while this
+		// node was saving its own entry.
 		switch v := n.facts(now).Answer(in); v.Action {
 		case admission.Reject:
 			reject(v.Reason)
