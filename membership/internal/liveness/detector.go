@@ -290,34 +290,52 @@ func (d *Detector) quorum() int {
 func (d *Detector) set(r *Rec, why string, out *Output) {
 	old, known := d.recs.Get(r.Node)
 	d.recs.Set(r)
+
+	// A suspicion applies only to the record that it was raised against.
 	s := d.suspicions[r.Node]
 	delete(d.suspicions, r.Node)
 	if r.Status != Suspect {
 		d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node }) // its status is decided
 	}
+
 	if p := d.peers.byNode[r.Node]; p != nil {
 		d.peers.sort(p, r.Status)
 		if known && r.Status == Alive {
+			// The node has refuted the evidence against it. A broken link still counts, unless
+			// it led to an earlier run of the node.
 			p.since, p.failures = d.now, 0
-			p.refused = false // it refuted the suspicion
+			p.refused = false
 			p.broke = p.broke && r.sameRun(old)
 		}
 	}
+
 	if !known {
 		out.Changes = append(out.Changes, Change{nil, r, why})
 		return
 	}
-	if r.Status == Alive && s != nil && r.sameRun(old) {
-		d.countRefutation()
+	if r.Status == Alive {
+		d.noteRecovery(old, r, s)
 	}
-	if r.Status == Alive && s != nil && s.accuserIndex(d.self.Node) >= 0 {
-		d.noteReach(false) // this member's accusation was false
-	}
-	if r.Status == Alive && (old.Status == Down || s != nil && len(s.confirmations) > enoughConfirmations) {
-		d.flapped(r.Node)
-	}
+	// A higher incarnation number alone is not reported.
 	if old.Status != r.Status || !r.Restates(old) {
 		out.Changes = append(out.Changes, Change{old, r, why})
+	}
+}
+
+// noteRecovery updates the measures of false alarms when the alive record r replaces old.
+// s is the suspicion that r ends, or nil.
+func (d *Detector) noteRecovery(old, r *Rec, s *suspicion) {
+	suspected := s != nil
+	if suspected && r.sameRun(old) { // after a restart, the suspicion may have been true
+		d.countRefutation()
+	}
+	if suspected && s.accuserIndex(d.self.Node) >= 0 {
+		d.noteReach(false) // this member's accusation was false
+	}
+
+	confirmed := suspected && len(s.confirmations) > enoughConfirmations
+	if old.Status == Down || confirmed {
+		d.flapped(r.Node)
 	}
 }
 
