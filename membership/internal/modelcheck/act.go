@@ -85,22 +85,24 @@ func (v *view) message(x Step) packet {
 }
 
 // command executes a user's command, unless it would have no effect.
+// Node i executes it, and k is the node or key that it names.
 func (w *world) command(what Do, i, k uint8) {
 	n := &w.s.node[i]
+	mayOnlyLeave := w.scope.Apart && !w.calm && n.past == 0 // see Scope.Apart; the setup is exempt
+	if n.leaving || mayOnlyLeave && what != Leave {
+		return
+	}
+
 	known := n.table[k]
-	room := known != 0 || !w.full(i)
+	room := known != 0 || !w.full(i) // only a new ID needs capacity
 	switch {
-	case n.leaving:
-		return
-	case w.scope.Apart && !w.calm && what != Leave && n.past == 0:
-		return
 	case what == Meet && i != k && n.asks&(1<<k) == 0:
 		n.asks |= 1 << k
 		if w.alone(i) && n.fresh == 0 {
 			n.fresh = w.newRingID()
 		}
 	case (what == Insert || what == Update) && i == k && w.alone(i):
-		w.found(i)
+		w.found(i) // this writes the node's own entry
 	case what == Insert && !w.present(known) && room:
 		w.found(i)
 		w.write(i, k, n.table[k], 0, placement.Inserted)
@@ -115,9 +117,12 @@ func (w *world) command(what Do, i, k uint8) {
 		w.write(i, i, n.table[i], 0, placement.Left)
 		n.leaving = true
 	case what == Collect && w.collect(i, k):
+	// collect has deleted the tombstone.
 	default:
 		return
 	}
+
+	// Only a command with an effect counts toward Scope.Ops.
 	w.s.ops--
 	w.changed = true
 }
@@ -187,25 +192,9 @@ func (w *world) steps(dst []Step) []Step {
 	if len(w.epochs) > 1 && s.nrecords > recordsExplored {
 		return dst // repeated messages of two epochs can make a node rejoin any number of times
 	}
+
 	for _, id := range s.views[:s.nviews] {
-		v := &w.views[id]
-		for to := range uint16(nodes) {
-			if v.asks&(1<<to) != 0 {
-				dst = append(dst, Step{tell, id, keys*nodes + keys*to})
-			}
-			if n := &s.node[to]; n.ringIDs&v.ringIDs != 0 && w.later(v.epoch, n.epoch) && to != uint16(v.from) {
-				dst = append(dst, Step{tell, id, 2*keys*nodes + keys*to})
-			}
-			if v.to&(1<<to) == 0 {
-				continue
-			}
-			lists := w.present(v.table[to])
-			for k, e := range v.table {
-				if x := (Step{tell, id, keys*to + uint16(k)}); e != 0 && (lists || k == int(v.from)) && !w.dull(v.message(x)) {
-					dst = append(dst, x)
-				}
-			}
-		}
+		dst = w.tellSteps(dst, id)
 	}
 	for _, m := range s.messages[:s.nmessages] {
 		dst = append(dst, Step{deliver, m, 0})
@@ -213,6 +202,42 @@ func (w *world) steps(dst []Step) []Step {
 	if s.ops > 0 {
 		dst = append(dst, w.scope.May...)
 	}
+	return w.nodeSteps(dst)
+}
+
+// tellSteps appends a step for each message that a view stands for. [view.message] decodes them.
+func (w *world) tellSteps(dst []Step, id vid) []Step {
+	const asks, invites = keys * nodes, 2 * keys * nodes // offsets in Step.B; gossip starts at 0
+	v := &w.views[id]
+	for to := range uint16(nodes) {
+		if v.asks&(1<<to) != 0 {
+			dst = append(dst, Step{tell, id, asks + keys*to})
+		}
+		n := &w.s.node[to]
+		lags := n.ringIDs&v.ringIDs != 0 && w.later(v.epoch, n.epoch)
+		if lags && to != uint16(v.from) {
+			dst = append(dst, Step{tell, id, invites + keys*to})
+		}
+
+		// Gossip goes only to peers. A peer that is not a member gets only the sender's own entry.
+		if v.to&(1<<to) == 0 {
+			continue
+		}
+		member := w.present(v.table[to])
+		for k, e := range v.table {
+			x := Step{tell, id, keys*to + uint16(k)}
+			sent := e != 0 && (member || k == int(v.from))
+			if sent && !w.dull(v.message(x)) {
+				dst = append(dst, x)
+			}
+		}
+	}
+	return dst
+}
+
+// nodeSteps appends the possible departures, saves and crashes of each node.
+func (w *world) nodeSteps(dst []Step) []Step {
+	s := w.s
 	for i := range uint16(nodes) {
 		n := &s.node[i]
 		if n.leaving {
