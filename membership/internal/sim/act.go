@@ -163,10 +163,11 @@ func (r *Run) fault(i int, s Step, on bool) {
 	w, h := r.world, r.world.Hosts()[s.Host]
 	if on {
 		r.Stats.Steps[s.Do]++
-		if s.Do != Flap {
+		if s.Do != Flap { // flap schedules its own toggles
 			w.Wake(s.At+s.For, alarm(i, ends))
 		}
 	}
+
 	switch s.Do {
 	case Crash:
 		r.crash(h, s, on)
@@ -178,20 +179,24 @@ func (r *Run) fault(i int, s Step, on bool) {
 	case Cut:
 		r.impair(on, h, w.Hosts()[s.Other], world.Fault{Cut: true})
 	case Split:
-		r.everyPath(on, world.Fault{Cut: true}, func(a, b int) bool { return s.N>>a&1 != s.N>>b&1 })
+		crosses := func(a, b int) bool { return s.N>>a&1 != s.N>>b&1 } // bit i of N is host i's side
+		r.everyPath(on, world.Fault{Cut: true}, crosses)
 	case Flap:
 		r.flap(i, s)
 	case Slow:
-		r.everyPath(on, world.Fault{Slow: time.Duration(s.N) * time.Millisecond}, func(a, b int) bool { return a == s.Host || b == s.Host })
+		touchesHost := func(a, b int) bool { return a == s.Host || b == s.Host }
+		r.everyPath(on, world.Fault{Slow: time.Duration(s.N) * time.Millisecond}, touchesHost)
 	case Lag:
 		r.everyPath(on, world.Fault{Lag: s.N}, nil)
+		// Retransmissions outlast the fault, so every host counts as disturbed for longer.
 		for i := range r.trouble {
 			r.trouble[i].since = max(r.trouble[i].since, w.Now()+lagsFor)
 		}
 	case Harsh:
 		r.everyPath(on, world.Fault{Lose: s.N, Repeat: s.N, Swap: s.N}, nil)
 	case FullDisk:
-		if h.Disk.Err = nil; on {
+		h.Disk.Err = nil
+		if on {
 			h.Disk.Err = errFull
 		}
 	case Duplicate:

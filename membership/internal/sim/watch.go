@@ -93,24 +93,14 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 		return
 	}
 	v := &r.views[h.Index]
-	r.cause = c
-	if c.What == world.Boot {
-		r.booted(h, v)
-		r.seeks(h, v)
-	}
-	n := v.node
-	if c.What == world.LinkUp || c.What == world.LinkDown {
-		v.links[c.Node] = c.What == world.LinkUp
-	}
-	if c.What == world.Saved && c.Err != nil {
-		r.ledger.annul(h.Index, h.Boots())
-	}
-	if m, ok := c.Msg.(*message.Hello); ok && m.Self != nil {
-		r.noteGreeting(h, v, c.Node)
-	}
+	r.noteCause(h, v, c)
+	n := v.node // after noteCause, because a boot replaces it
 	r.explain(h, c, out)
+
+	// The checks compare the node with v, which still has the tables of the previous step.
 	for _, s := range out.Sends {
-		if r.checkSaid(h, s); s.To == clientID {
+		r.checkSaid(h, s)
+		if s.To == clientID {
 			r.checkServed(h, s.Msg)
 		}
 	}
@@ -131,6 +121,8 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if n.Records().Sum() != v.lived {
 		r.checkRecords(h, v)
 	}
+
+	// Act as the node's program: consume its events and results, and serve its lease request.
 	if len(out.Events) > 0 {
 		r.follow(h, v, out.Events)
 	}
@@ -140,6 +132,31 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if out.Lease {
 		r.world.Wake(r.world.Now(), alarm(h.Index, leases))
 	}
+
+	v.advance()
+	r.followSearch(h, v, c, out.Done)
+}
+
+// noteCause records the input of a node's step.
+func (r *Run) noteCause(h *world.Host, v *view, c *world.Cause) {
+	r.cause = c
+	switch {
+	case c.What == world.Boot:
+		r.booted(h, v)
+		r.seeks(h, v)
+	case c.What == world.LinkUp || c.What == world.LinkDown:
+		v.links[c.Node] = c.What == world.LinkUp
+	case c.What == world.Saved && c.Err != nil:
+		r.ledger.annul(h.Index, h.Boots())
+	}
+	if m, ok := c.Msg.(*message.Hello); ok && m.Self != nil {
+		r.noteGreeting(h, v, c.Node)
+	}
+}
+
+// advance copies the node's current state, as the baseline for the checks of its next step.
+func (v *view) advance() {
+	n := v.node
 	v.others = 0
 	if n.Entries().Sum() != v.placed || n.Records().Sum() != v.lived {
 		v.entries, v.recs = n.Entries().Clone(), n.Records().Clone()
@@ -147,7 +164,6 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	}
 	v.policy, v.epoch, v.writing = n.Settings().Policy, n.Epoch(), n.Writing()
 	v.ringIDs = n.Identity().RingIDs
-	r.followSearch(h, v, c, out.Done)
 }
 
 // noteGreeting records that a node has received the Hello of a member.
