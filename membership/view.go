@@ -40,35 +40,69 @@ type view struct {
 
 // publish stores a new view if the node's state has changed.
 func (g *gossip) publish() {
-	old := g.view.Load()
-	digest, lostID := g.node.Digest(), g.hasLostID()
-	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() &&
-		old.replicas == g.replicas && old.lostID == lostID && old.yielded == g.contest.yielded &&
-		old.evicted == g.node.Evicted() && old.loading == g.machine.Loading() && old.era == g.node.Identity().Epoch && slices.Equal(old.blockers, g.node.Blockers()) {
+	n, old := g.node, g.view.Load()
+	digest, lostID := n.Digest(), g.hasLostID()
+	if old != nil && g.isCurrent(old, digest, lostID) {
 		return
 	}
-	if blockers := g.node.Blockers(); len(blockers) > 0 && len(old.blockers) == 0 {
+
+	if blockers := n.Blockers(); len(blockers) > 0 && len(old.blockers) == 0 {
 		g.log.Info("forgetting former members waits for some members", "members", blockers)
 	}
-	if keys := entryOf(g.node, placement.Keys); keys != g.keys {
+	if keys := entryOf(n, placement.Keys); keys != g.keys {
+		// The kernel follows a cookie rotation before any reader sees its new phase.
 		g.keys = keys
 		g.pickCookies()
 	}
-	self, _ := g.node.Records().Get(g.cfg.ID)
+
+	// Readers take no lock, so the view has its own clones of the tables.
+	self, _ := n.Records().Get(g.cfg.ID)
 	g.view.Store(&view{
-		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
-		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
-		members: g.node.Members(), loading: g.machine.Loading(), replaced: make(chan struct{}),
-		evicted: g.node.Evicted(), era: g.node.Identity().Epoch, blockers: g.node.Blockers(),
-		replicas: g.replicas, lostID: lostID, yielded: g.contest.yielded,
+		digest:   digest,
+		ring:     n.Ring(),
+		alone:    n.Alone(),
+		staysOut: n.StaysOut(),
+		out:      n.Out(),
+		evicted:  n.Evicted(),
+		lostID:   lostID,
+		yielded:  g.contest.yielded,
+		loading:  g.machine.Loading(),
+		era:      n.Identity().Epoch,
+		blockers: n.Blockers(),
+		replicas: g.replicas,
+		self:     self,
+		settings: g.settings(n),
+		keys:     g.keys,
+		entries:  n.Entries().Clone(),
+		recs:     n.Records().Clone(),
+		members:  n.Members(),
+		replaced: make(chan struct{}),
 	})
+
 	if old != nil {
-		close(old.replaced)
+		close(old.replaced) // after the store, so that the waiters wake up to the new view
 		g.releaseFormerMembers(old)
 	}
-	if (old == nil || old.alone) && !g.node.Alone() {
+	wasAlone := old == nil || old.alone
+	if wasAlone && !n.Alone() {
 		g.warnIgnoredConfig()
 	}
+}
+
+// isCurrent reports whether v still describes the node. A field of view that can change
+// without changing the digest must be compared here, or readers keep its old value.
+func (g *gossip) isCurrent(v *view, digest message.Digest, lostID bool) bool {
+	n := g.node
+	if v.digest != digest {
+		return false
+	}
+
+	sameRing := v.ring == n.Ring() && v.loading == g.machine.Loading()
+	sameStanding := v.alone == n.Alone() && v.out == n.Out() &&
+		v.staysOut == n.StaysOut() && v.evicted == n.Evicted()
+	sameID := v.lostID == lostID && v.yielded == g.contest.yielded
+	sameEpoch := v.era == n.Identity().Epoch && slices.Equal(v.blockers, n.Blockers())
+	return sameRing && sameStanding && sameID && sameEpoch && v.replicas == g.replicas
 }
 
 // A Status is a member's liveness, as seen by this node.
