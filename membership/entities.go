@@ -81,8 +81,8 @@ type EntityStats struct {
 	// Withdrawn reports whether the host has given its keys to other hosts because it could not use
 	// the store. It takes them back by itself.
 	Withdrawn bool `json:"withdrawn,omitempty"`
-	// StoreClockOffset is the time by which the store's clock is ahead of the host's, and is negative
-	// if it is behind. It is zero below a second, and for a kind without handlers.
+	// StoreClockOffset is the time by which the store's clock is ahead of the host's, and is
+	// negative if it is behind. It is zero below a second, and for a kind without handlers.
 	StoreClockOffset time.Duration `json:"store_clock_offset_ns,omitempty"`
 	// BacklogUnknown reports whether the host has no current measurement of the store's queue.
 	// Messages, OldestMessage, LateAlarms, OldestAlarm and Parked are then zero.
@@ -92,9 +92,9 @@ type EntityStats struct {
 	// OldestMessage, LateAlarms, OldestAlarm and Parked describe the whole kind, so every
 	// host reports the same values. For a kind without a host, see [Cluster.Unhosted].
 	Messages int `json:"messages,omitempty"`
-	// OldestMessage is the time by which the most overdue message is late. Like OldestAlarm, it counts from the
-	// creation of a row that has failed, and otherwise from its due time. It omits the wait for an
-	// entity.RetryAfter, and in store mode a first attempt that is running.
+	// OldestMessage is the time by which the most overdue message is late. Like OldestAlarm, it
+	// counts from the creation of a row that has failed, and otherwise from its due time. It omits
+	// the wait for an entity.RetryAfter, and in store mode a first attempt that is running.
 	OldestMessage time.Duration `json:"oldest_message_ns,omitempty"`
 	// LateAlarms is the number of alarms that are overdue.
 	LateAlarms int `json:"late_alarms,omitempty"`
@@ -104,24 +104,25 @@ type EntityStats struct {
 	// Messages, OldestMessage, LateAlarms and OldestAlarm omit them.
 	Parked int `json:"parked,omitempty"`
 
-	// Undeliverable is the number of messages, up to 1,024, that this host has recently failed to deliver
-	// because the receiver lacks the method, or cannot decode the request or the state. In store mode,
-	// several hosts can count the same message.
+	// Undeliverable is the number of messages, up to 1,024, that this host has recently failed to
+	// deliver because the receiver lacks the method, or cannot decode the request or the state. In
+	// store mode, several hosts can count the same message.
 	Undeliverable int `json:"undeliverable,omitempty"`
 
 	// Paused reports whether an operator has paused the delivery of the kind's messages and alarms.
 	Paused bool `json:"paused,omitempty"`
 
-	// StoreFormat is the format that the host writes: "old" until entity.Admin.UpgradeStore, then "current", or
-	// "any" for a kind without handlers. It is empty in memory mode, and for a host of an older release.
+	// StoreFormat is the format that the host writes: "old" until entity.Admin.UpgradeStore, then
+	// "current", or "any" for a kind without handlers. It is empty in memory mode, and for a host
+	// of an older release.
 	StoreFormat string `json:"store_format,omitempty"`
 
-	// NoRequestTable reports whether the store's table of request IDs has been missing or inaccessible since
-	// the host started. The database then needs a migration or a grant.
+	// NoRequestTable reports whether the store's table of request IDs has been missing or
+	// inaccessible since the host started. The database then needs a migration or a grant.
 	NoRequestTable bool `json:"no_request_table,omitempty"`
 
-	// Replicas is the number of registered replicas that host the kind. Only [Cluster.Unhosted], which
-	// counts the separated ones, and entity.StoreAdmin set it.
+	// Replicas is the number of registered replicas that host the kind. Only [Cluster.Unhosted],
+	// which counts the separated ones, and entity.StoreAdmin set it.
 	Replicas int `json:"replicas,omitempty"`
 }
 

@@ -15,8 +15,8 @@ type Replica struct {
 	ID, Addr string
 	// Kinds lists the kinds of entity that it hosts.
 	Kinds []string
-	// Unreachable reports that it has kept renewing its registration without being a live member, so
-	// it has neither just started nor died.
+	// Unreachable reports that it has kept renewing its registration without being a live member,
+	// so it has neither just started nor died.
 	Unreachable bool
 }
 

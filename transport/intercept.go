@@ -90,8 +90,8 @@ type RequestInfo struct {
 	// genserver.WithLongPoll. Its duration is not a latency, and being canceled is its normal end.
 	LongPoll bool
 
-	// Detached is true for an outgoing call that its originator does not wait for, such as the delivery
-	// of an entity's message; see genserver.WithDetached.
+	// Detached is true for an outgoing call that its originator does not wait for, such as the
+	// delivery of an entity's message; see genserver.WithDetached.
 	Detached bool
 }
 

@@ -18,7 +18,8 @@ type Keys struct {
 
 	// Verify returns nil if the holder of a key may connect. It is called concurrently, for each
 	// incoming and outgoing connection, and may block until ctx ends. Anyone who can reach the node
-	// can cause a call with any key, because the proof of the key is checked afterward. It is required.
+	// can cause a call with any key, because the proof of the key is checked afterward. It is
+	// required.
 	Verify func(ctx context.Context, key ed25519.PublicKey) error
 }
 

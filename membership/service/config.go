@@ -47,10 +47,11 @@ type Config struct {
 	// free one. CLUSTERLUCK_HOST, CLUSTERLUCK_PORT and CLUSTERLUCK_ADVERTISE override that.
 	Store *Store
 
-	// NoNetwork declares that this replica and the others cannot connect to each other, as on a platform
-	// without a private network. It then joins none of them, and serves every key of its own kinds. Neither
-	// the log, the metrics nor "clusterluck check" report that as a fault. It requires Store, and is invalid
-	// for a client. CLUSTERLUCK_NO_NETWORK=true also sets it. By default replicas should reach each other.
+	// NoNetwork declares that this replica and the others cannot connect to each other, as on a
+	// platform without a private network. It then joins none of them, and serves every key of its
+	// own kinds. Neither the log, the metrics nor "clusterluck check" report that as a fault. It
+	// requires Store, and is invalid for a client. CLUSTERLUCK_NO_NETWORK=true also sets it. By
+	// default replicas should reach each other.
 	NoNetwork bool
 
 	// Kinds lists the kinds of entity that the node hosts. The default is none.
@@ -113,7 +114,8 @@ type Config struct {
 	OnReady func(node *membership.Cluster)
 
 	// Reload, if not nil, is called on each SIGHUP, which then no longer ends the process.
-	// [FromEnv] sets it to reload the cookie and TLS files. With Store, the default of [Run] only logs.
+	// [FromEnv] sets it to reload the cookie and TLS files. With Store, the default of [Run] only
+	// logs.
 	Reload func(ctx context.Context, node *membership.Cluster)
 }
 

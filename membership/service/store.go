@@ -23,8 +23,8 @@ const (
 // probes answer, while the database is unavailable. Create one with [NewStore]. It is safe for
 // concurrent use.
 type Store struct {
-	// OpenTimeout limits one attempt to open the store, whose database may never reply. Set it before
-	// the first use. The default is 30 seconds.
+	// OpenTimeout limits one attempt to open the store, whose database may never reply. Set it
+	// before the first use. The default is 30 seconds.
 	OpenTimeout time.Duration
 
 	open func(context.Context) (entity.Store, error)

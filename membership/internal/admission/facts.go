@@ -38,8 +38,8 @@ type View interface {
 	Authorized(e *placement.Entry) bool // reports whether e has the signatures that it needs
 	Peer(id string) Peer
 
-	// Census counts the members, except those that were admitted only by authors with the given homes.
-	// The sides do not include the member without.
+	// Census counts the members, except those that were admitted only by authors with the given
+	// homes. The sides do not include the member without.
 	Census(without string, disregard Homes) Census
 }
 

@@ -62,7 +62,8 @@ type Peers struct {
 	Members func(context.Context) ([]Member, error)
 	// Report requests the report of a connected member.
 	Report func(ctx context.Context, id string) (Report, error)
-	// Connect connects to a member. It is nil if Kernel finds members by itself, as that of a node does.
+	// Connect connects to a member. It is nil if Kernel finds members by itself, as that of a node
+	// does.
 	Connect func(context.Context, Member)
 }
 

@@ -34,8 +34,9 @@ type Meeting struct {
 	Silent bool // the node started it by itself, so its end produces no Done
 	Joined bool // the Welcome has arrived; this node's entry is not yet acknowledged
 
-	// Returning marks an explicit meeting that the node has started by itself, to undo its eviction.
-	// The other side cannot tell it from an operator's, so this node must keep it from undoing a removal.
+	// Returning marks an explicit meeting that the node has started by itself, to undo its
+	// eviction. The other side cannot tell it from an operator's, so this node must keep it from
+	// undoing a removal.
 	Returning bool
 
 	// Standalone reports that the node was in no ring when it sent the last Meet.

@@ -17,8 +17,9 @@ type Epoch struct {
 	Parent uint64             `cbor:"2,keyasint,omitempty"` // the ID of the epoch before
 	Tombs  []*placement.Entry `cbor:"3,keyasint,omitempty"` // deleted when the epoch began
 
-	// Horizon is the latest hybrid time that the tombstones of earlier collections had seen. Of the deleted
-	// entries, only Tombs can have superseded a later operation. Earlier releases leave it 0, for unknown.
+	// Horizon is the latest hybrid time that the tombstones of earlier collections had seen. Of the
+	// deleted entries, only Tombs can have superseded a later operation. Earlier releases leave it
+	// 0, for unknown.
 	Horizon uint64 `cbor:"4,keyasint,omitempty"`
 }
 

@@ -20,8 +20,8 @@ type GateConfig struct {
 	Rate       float64       // sustained failed handshakes per second and address; default 20
 	Burst      float64       // burst of failed handshakes per address; default 100
 
-	// Logger receives a debug record about the failures that count against Rate, at most once a minute
-	// for each address. By default nothing is logged.
+	// Logger receives a debug record about the failures that count against Rate, at most once a
+	// minute for each address. By default nothing is logged.
 	Logger *slog.Logger
 }
 

@@ -24,14 +24,14 @@ type Local struct {
 	// payload would be too long.
 	AppFunc func() []byte
 
-	// Secrets returns the secrets for the next handshake. Returning different ones rotates the cookie,
-	// and does not affect existing sessions.
+	// Secrets returns the secrets for the next handshake. Returning different ones rotates the
+	// cookie, and does not affect existing sessions.
 	Secrets func() *Secrets
 
-	// Admit decides whether to accept an authenticated peer; nil accepts all. On the responder it runs
-	// before a replay of the first message has been ruled out, so it must have no side effects. An
-	// error rejects the peer, and a dialing peer receives the Code and Text of a [StatusError], or
-	// else the error's text.
+	// Admit decides whether to accept an authenticated peer; nil accepts all. On the responder it
+	// runs before a replay of the first message has been ruled out, so it must have no side
+	// effects. An error rejects the peer, and a dialing peer receives the Code and Text of a
+	// [StatusError], or else the error's text.
 	Admit func(Peer) error
 
 	// TLS, if set, runs TLS 1.3 outside the handshake and binds the handshake to
