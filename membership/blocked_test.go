@@ -24,11 +24,11 @@ func TestBlockedEvictionIsReported(t *testing.T) {
 				n := w.Node("n3")
 				w.Kill("n1")
 				w.Kill("n2")
-				pass(50 * time.Second)
+				elapse(50 * time.Second)
 				if got := n.State().EvictionBlocked; got != "" {
 					w.Errorf("before the eviction is due: %s", got)
 				}
-				pass(30 * time.Second)
+				elapse(30 * time.Second)
 				want := "2 overdue for eviction and 2 of 4 members live, but eviction needs " + needs
 				if got := n.State().EvictionBlocked; !strings.HasPrefix(got, want) {
 					w.Errorf("got %q, want %q", got, want)

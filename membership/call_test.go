@@ -70,7 +70,7 @@ func TestLinksOmitsClosedIdleLinks(t *testing.T) {
 		if during := len(n1.Links(w.Context())); during != 23 {
 			t.Errorf("after calls to all others n1 has %d links", during)
 		}
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		for _, l := range n1.Links(w.Context()) {
 			if !l.Connected {
 				t.Errorf("n1 had %d links, and now one to %s that is none", before, l.Node)

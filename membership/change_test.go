@@ -34,7 +34,7 @@ func TestInsertedNodesJoinAndConnect(t *testing.T) {
 // wantMesh checks that all members have a connection to each other.
 func (w *world) wantMesh() {
 	w.Helper()
-	pass(10 * time.Second)
+	elapse(10 * time.Second)
 	for _, c := range w.Nodes() {
 		for _, m := range c.Members() {
 			if p, _ := c.Kernel().Peer(m.ID); m.ID != c.ID() && !p.Connected {
@@ -80,9 +80,9 @@ func TestUpdateCorrectsMemberAddress(t *testing.T) {
 	standalone(t, 3, func(w *world) {
 		w.meet("n1", "n2")
 		w.ok("insert", w.Node("n1").Insert(w.Context(), membership.Node{ID: "n3", Addr: "elsewhere:7022"}))
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("update", w.Node("n2").Update(w.Context(), node("n3", 0)))
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 	})
 }
@@ -101,7 +101,7 @@ func TestRemovedNodesAreNotifiedAndDisconnected(t *testing.T) {
 		if len(out) != 1 || out[0].By != "n1" || out[0].Reason != "removed" {
 			t.Errorf("n3 emitted %+v", out)
 		}
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		for _, c := range w.Nodes() {
 			for _, p := range c.Kernel().Peers() {
 				if _, member := c.Member(p.ID); p.Connected && !member {
@@ -242,7 +242,7 @@ func TestInsertIsNotTransitive(t *testing.T) {
 		w.meet("n1", "n2")
 		w.meet("n3", "n4")
 		w.ok("insert", w.Node("n1").Insert(w.Context(), node("n3", 0)))
-		pass(time.Minute)
+		elapse(time.Minute)
 		for _, id := range []string{"n1", "n2"} {
 			if got := ids(w.Node(id)); strings.Contains(got, "n4") {
 				t.Errorf("n3 was inserted, and %s has %s", id, got)

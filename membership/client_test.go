@@ -65,7 +65,7 @@ func TestClientRoutesWithoutEnteringTheRing(t *testing.T) {
 		w.wantRouted(w.Node("web39"), "n1")
 		w.Kill("web0")
 		w.ok("close", w.Node("web1").Close())
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		if got := len(events(n1, membership.Entered, membership.Up, membership.Down, membership.Stopped, membership.Foreign)); got != logged || n1.State().Digest != digest {
 			w.Errorf("clients caused %d events on a member, or changed its digest", got-logged)
 		}
@@ -95,9 +95,9 @@ func TestClientsStayOutOfTheLogsOfMembers(t *testing.T) {
 	}
 	withClient(t, 2, logged, func(w *world, client *membership.Cluster) {
 		w.wantRouted(client, "n1")
-		pass(3 * time.Second)
+		elapse(3 * time.Second)
 		w.Kill("web")
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 	})
 	links := 0
 	for line := range lines.Range {
@@ -116,7 +116,7 @@ func TestClientLearnsOfChangesWithoutPolling(t *testing.T) {
 	withClient(t, 3, nil, func(w *world, client *membership.Cluster) {
 		for i := range 10 {
 			w.ok("update", w.Node("n2").Update(w.Context(), membership.Node{ID: "n3", Weight: 10 + i}))
-			pass(70 * time.Millisecond)
+			elapse(70 * time.Millisecond)
 			if got := weight(client, "n3"); got != 10+i {
 				w.Fatalf("the client has weight %d after 70 ms, want %d", got, 10+i)
 			}
@@ -137,9 +137,9 @@ func TestClientLearnsOfChangesWithoutPolling(t *testing.T) {
 func TestClientWithoutContactRefusesToRoute(t *testing.T) {
 	withClient(t, 3, nil, func(w *world, client *membership.Cluster) {
 		w.Partition("web")
-		pass(8 * time.Second)
+		elapse(8 * time.Second)
 		w.ok("a short partition", client.CheckRouting())
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if err := client.CheckRouting(); !errors.Is(err, membership.ErrTooFewMembers) || ids(client) != "n1 n2 n3" {
 			w.Errorf("CheckRouting() = %v with the ring %q", err, ids(client))
 		}
@@ -194,14 +194,14 @@ func TestClientFollowsTheLargerSideOfAPartition(t *testing.T) {
 		for _, id := range []string{"n3", "n4", "n5"} {
 			w.Network().Heal("web", id)
 		}
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		for range 30 {
 			for _, m := range client.Members() {
 				if alive := m.Status == membership.StatusAlive; alive != (m.ID >= "n3") {
 					w.Fatalf("the client sees %s as %s", m.ID, m.Status)
 				}
 			}
-			pass(time.Second)
+			elapse(time.Second)
 		}
 	})
 }
@@ -211,7 +211,7 @@ func TestClientCallsThroughARelayAcrossACutLink(t *testing.T) {
 		w.wantRouted(client, "n1")
 		w.Network().Cut("web", "n2")
 		for range 15 {
-			pass(time.Second)
+			elapse(time.Second)
 			w.ok("routing", client.CheckRouting())
 		}
 		// An established link is replaced only once a request has found it silent.
@@ -271,14 +271,14 @@ func TestClientSurvivesACookieRotation(t *testing.T) {
 		oldID, _ := transport.CookieID(old)
 		nextID, _ := transport.CookieID(next)
 		w.ok("use", w.Node("n1").RotateCookie(w.Context(), nextID, membership.CookieUsed))
-		pass(time.Second)
+		elapse(time.Second)
 		w.ok("drop", w.Node("n1").RotateCookie(w.Context(), oldID, membership.CookieDropped))
-		pass(time.Second)
-		pass(time.Minute) // the members close the silent links
+		elapse(time.Second)
+		elapse(time.Minute) // the members close the silent links
 		w.Heal()
 		late := w.AddClient("late")
 		w.WaitAgree()
-		pass(time.Second)
+		elapse(time.Second)
 		for _, c := range []*membership.Cluster{client, absent, late} {
 			w.wantRouted(c, "n1")
 			if accepted, _ := c.Kernel().CookieIDs(); !slices.Equal(accepted, []string{nextID}) {
@@ -302,7 +302,7 @@ func TestClientIgnoresUnsignedChanges(t *testing.T) {
 	withClient(t, 3, adjust, func(w *world, client *membership.Cluster) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n1", Weight: 7}))
 		w.ok("remove", w.Node("n2").Remove(w.Context(), "n3"))
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		w.ok("routing", client.CheckRouting())
 		if ids(client) != "n1 n2 n3" || weight(client, "n1") != 7 || !slices.ContainsFunc(events(client, membership.Unsigned), func(e membership.Event) bool { return e.Node == "n3" }) {
 			w.Errorf("the client has %v after the events %v", client.Members(), events(client, membership.Unsigned))
@@ -358,9 +358,9 @@ func TestClientLeavesARemovedMember(t *testing.T) {
 	for stays, removed := range map[string]string{"n1": "n2", "n2": "n1"} {
 		withClient(t, 2, nil, func(w *world, client *membership.Cluster) {
 			w.cutOff(stays, removed)
-			pass(20 * time.Second)
+			elapse(20 * time.Second)
 			w.ok("remove", w.Node(stays).Remove(w.Context(), removed))
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			w.wantRouted(client, stays)
 		})
 	}
@@ -374,10 +374,10 @@ func TestClientDoesNotFallBackToEvictedMember(t *testing.T) {
 			}
 			withClient(t, 3, evicting, func(w *world, client *membership.Cluster) {
 				w.cutOff("n3", "n1", "n2")
-				pass(45 * time.Second)
+				elapse(45 * time.Second)
 				w.cutOff("web", "n1", "n2")
 				for range 30 {
-					if pass(time.Second); ids(client) != "n1 n2" {
+					if elapse(time.Second); ids(client) != "n1 n2" {
 						w.Fatalf("the client has the ring %q, want n1 n2", ids(client))
 					}
 				}
@@ -387,7 +387,7 @@ func TestClientDoesNotFallBackToEvictedMember(t *testing.T) {
 
 				// The operator abandons the other side of the partition.
 				w.ok("remove", w.Node("n3").Remove(w.Context(), "n1", "n2"))
-				pass(30 * time.Second)
+				elapse(30 * time.Second)
 				w.wantRouted(client, "n3")
 			})
 		})
@@ -404,15 +404,15 @@ func TestClientCallsAMemberRightAfterItsRestart(t *testing.T) {
 				return err
 			}
 			w.Kill(id)
-			pass(10 * time.Millisecond)
+			elapse(10 * time.Millisecond)
 			if call() == nil {
 				w.Fatalf("%s replied after it was killed", id)
 			}
 			w.Restart(id)
 			w.meet(id, "n1")
-			pass(200 * time.Millisecond)
+			elapse(200 * time.Millisecond)
 			w.ok("call "+id, call())
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 		}
 	})
 }

@@ -22,7 +22,7 @@ func withClockAhead(t *testing.T, test func(w *world, disk string)) {
 		}
 	}
 	bubble(t, clustertest.Config{Node: future}, 0, func(w *world) {
-		pass(time.Hour)
+		elapse(time.Hour)
 		w.Add("n3")
 		w.ok("update", w.Node("n3").Update(w.Context(), membership.Node{ID: "n3", Weight: 5}))
 		w.ok("close", w.Node("n3").Close())
@@ -66,7 +66,7 @@ func TestNodeRejoinsAfterClockIsSetBack(t *testing.T) {
 		w.ok("lose the disk", os.RemoveAll(disk))
 		w.Restart("n3")
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.WaitAgree()
 	})
 }

@@ -33,10 +33,10 @@ func TestCloseEndsPendingCallsAndGoroutines(t *testing.T) {
 				if err := c.Update(ctx, membership.Node{ID: "n2", Weight: 1 + time.Now().Nanosecond()%9}); err != nil {
 					return err
 				}
-				pass(time.Millisecond)
+				elapse(time.Millisecond)
 			}
 		})
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		var closes []func()
 		for _, c := range w.Nodes() {
 			closes = append(closes, func() { w.ok("close "+c.ID(), c.Close()) }, func() { w.ok("close again", c.Close()) })
@@ -77,7 +77,7 @@ func TestCloseInterruptsMeetAndConnect(t *testing.T) {
 		}
 		go try("meet", func() error { return c.Meet(context.Background(), "far:7022") })
 		go try("connect", func() error { _, err := c.Kernel().Connect(context.Background(), "far:7022"); return err })
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		start := time.Now()
 		w.ok("close", c.Close())
 		for range 2 {

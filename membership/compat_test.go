@@ -42,8 +42,8 @@ func TestFormat1StateOpens(t *testing.T) {
 				}
 			}}
 			bubble(t, config, 0, func(w *world) {
-				pass(time.Minute) // the fixture's last timestamp must be in the past
-				n := w.Add("n1")  // no peer runs, so the directory is the only source
+				elapse(time.Minute) // the fixture's last timestamp must be in the past
+				n := w.Add("n1")    // no peer runs, so the directory is the only source
 				if got := n.Clock().String(); got != clock {
 					w.Errorf("clock %s, want %s", got, clock)
 				}

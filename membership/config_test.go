@@ -110,7 +110,7 @@ func TestNodeWithLongestIDJoins(t *testing.T) {
 	bubble(t, longest, 2, func(w *world) {
 		x := w.Add("x")
 		w.ok("meet", x.Meet(w.Context(), "n1:7022"))
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if m, ok := w.Node("n2").Member(long); !ok || m.Status != membership.StatusAlive {
 			t.Errorf("n2 has it as %q", m.Status)
 		}

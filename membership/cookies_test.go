@@ -244,7 +244,7 @@ func TestOperatorsRotateCookies(t *testing.T) {
 		// No node dials with a cookie that is only accepted, since nodes that lack it would reject
 		// the connection.
 		w.ok("accept", admin.RotateCookie(w.Context(), cookieID(t, fresh), membership.CookieAccepted))
-		pass(time.Second)
+		elapse(time.Second)
 		for _, c := range w.Nodes() {
 			if accepted, _ := c.Kernel().CookieIDs(); !slices.Equal(accepted, []string{before, cookieID(t, fresh)}) {
 				t.Errorf("%s uses the first of %v", c.ID(), accepted)
@@ -258,11 +258,11 @@ func TestOperatorsRotateCookies(t *testing.T) {
 			t.Errorf("using a cookie that no member has returned %v", err)
 		}
 		w.ok("use", admin.RotateCookie(w.Context(), cookieID(t, fresh), membership.CookieUsed))
-		pass(time.Second)
+		elapse(time.Second)
 		w.ok("drop", admin.RotateCookie(w.Context(), before, membership.CookieDropped))
-		pass(time.Second)
+		elapse(time.Second)
 		w.ok("accept again", admin.RotateCookie(w.Context(), before, membership.CookieAccepted))
-		pass(time.Second)
+		elapse(time.Second)
 		for _, c := range w.Nodes() {
 			if accepted, _ := c.Kernel().CookieIDs(); !slices.Equal(accepted, []string{cookieID(t, fresh), before}) {
 				t.Errorf("%s accepts %v", c.ID(), accepted)
@@ -280,9 +280,9 @@ func TestDroppedCookiesAreRefused(t *testing.T) {
 			w.ok("add", c.SetCookies(w.Context(), cookie, fresh))
 		}
 		w.ok("use", n1.RotateCookie(w.Context(), cookieID(t, fresh), membership.CookieUsed))
-		pass(time.Second)
+		elapse(time.Second)
 		w.ok("drop", n1.RotateCookie(w.Context(), cookieID(t, cookie), membership.CookieDropped))
-		pass(time.Second)
+		elapse(time.Second)
 		if err := n1.SetCookies(w.Context(), cookie); !errors.Is(err, membership.ErrConfig) {
 			t.Errorf("SetCookies with only the dropped cookie returned %v", err)
 		}

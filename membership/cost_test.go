@@ -24,9 +24,9 @@ func (w *world) spent(f func()) (segments, bytes int) {
 func TestIdleCostDoesNotGrowWithTheRing(t *testing.T) {
 	for _, nodes := range []int{4, 16} {
 		ring(t, nodes, func(w *world) {
-			pass(30 * time.Second)
+			elapse(30 * time.Second)
 			before := w.Node("n1").Clock()
-			_, bytes := w.spent(func() { pass(20 * time.Second) })
+			_, bytes := w.spent(func() { elapse(20 * time.Second) })
 			if rate := bytes / 20 / nodes; rate > 130 { // one encrypted ping and its ack
 				t.Errorf("each of %d idle nodes sends %d bytes a second", nodes, rate)
 			}
@@ -42,11 +42,11 @@ func TestIdleCostDoesNotGrowWithTheRing(t *testing.T) {
 func TestChangeIsSentOncePerMember(t *testing.T) {
 	const nodes = 12
 	ring(t, nodes, func(w *world) {
-		pass(30 * time.Second)
-		idle, _ := w.spent(func() { pass(100 * time.Millisecond) })
+		elapse(30 * time.Second)
+		idle, _ := w.spent(func() { elapse(100 * time.Millisecond) })
 		segments, bytes := w.spent(func() {
 			w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 9}))
-			pass(100 * time.Millisecond)
+			elapse(100 * time.Millisecond)
 		})
 		if segments -= idle; segments > 2*nodes || bytes > 1000*nodes {
 			t.Errorf("one change among %d nodes is sent in %d pieces, of %d bytes", nodes, segments, bytes)
@@ -63,7 +63,7 @@ func TestNoGossipIsQueuedForDownMembers(t *testing.T) {
 		for i := range 100 {
 			w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 1 + i}))
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		if p, _ := w.Node("n1").Kernel().Peer("n3"); p.Queued > 0 {
 			t.Errorf("%d messages wait for a node that is down", p.Queued)
 		}
@@ -92,9 +92,9 @@ func TestRingWithSparseMesh(t *testing.T) {
 				t.Errorf("%s has %d members", c.ID(), got)
 			}
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("broadcast", w.Node("n3").Broadcast(w.Context(), "greeting", nil))
-		pass(time.Second)
+		elapse(time.Second)
 		for _, c := range w.Nodes() {
 			if got := len(events(c, membership.Message)); c.ID() != "n3" && got != 1 {
 				t.Errorf("%s got one broadcast %d times", c.ID(), got)
@@ -110,7 +110,7 @@ func TestMeshLimitDeterminesLinkCount(t *testing.T) {
 	for limit, want := range map[int]int{0: 8, 20: 19} {
 		config := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.MeshLimit = "", limit }}
 		bubble(t, config, 20, func(w *world) {
-			pass(2 * time.Minute) // idle links to non-neighbors close
+			elapse(2 * time.Minute) // idle links to non-neighbors close
 			for _, c := range w.Nodes() {
 				links := 0
 				for _, p := range c.Kernel().Peers() {

@@ -37,7 +37,7 @@ func (w *world) host(id, kind string, states int, slow time.Duration) *fakeHost 
 			}
 		}
 	}()
-	pass(time.Second)
+	elapse(time.Second)
 	return h
 }
 
@@ -76,7 +76,7 @@ func (h *fakeHost) drain(ctx context.Context) error {
 // wantHost checks a host once the cluster has had time to settle.
 func (w *world) wantHost(h *fakeHost, drains, lost int, draining bool) {
 	w.Helper()
-	pass(time.Second)
+	elapse(time.Second)
 	h.change(func() {
 		if h.drains != drains || h.lost != lost || h.stats.Draining != draining {
 			w.Errorf("%s on %s: %d drains, %d lost, draining %v; want %d, %d, %v",
@@ -249,7 +249,7 @@ func TestSilentHostIsRemovedOnlyOnceItIsDown(t *testing.T) {
 		o, x := at("n1"), membership.Changes{Remove: []string{"n2"}}
 		w.Partition("n2")
 		w.wantRisk(o.Apply(w.Context(), x), `node "n2" may hold states of kind "cart", and it neither replies`)
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got, err := o.Holdings(w.Context(), "n2"); err != nil || !slices.Equal(got, []membership.Holding{{Node: "n2", Kind: "cart", States: -1}}) {
 			w.Errorf("Holdings() = %v, %v, want an unknown number of carts", got, err)
 		}
@@ -262,7 +262,7 @@ func TestSilentHostIsProtectedWhileItDrains(t *testing.T) {
 		h := w.host("n2", "cart", 7, time.Hour)
 		w.host("n3", "cart", 0, 0)
 		w.ok("withdraw", h.announce(w.Context(), ""))
-		pass(time.Second)
+		elapse(time.Second)
 		w.Partition("n2")
 		w.wantRisk(at("n1").Apply(w.Context(), membership.Changes{Remove: []string{"n2"}}), `"cart", and it neither replies`)
 	})
@@ -297,7 +297,7 @@ func TestDrainExpiresIfTheRemovingNodeIsLost(t *testing.T) {
 		if err := at("n2").Resume(w.Context()); !errors.Is(err, membership.ErrLeaving) {
 			w.Errorf("Resume during a departure returned %v, want ErrLeaving", err)
 		}
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		w.wantHost(quick, 1, 0, false)
 	})
 }
@@ -331,7 +331,7 @@ func TestOperatorsDrainLastsUntilResume(t *testing.T) {
 		}
 		_, err := o.Leave(w.Context())
 		w.wantRisk(err)
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantHost(h, 2, 0, true)
 		w.ok("resume", o.Resume(w.Context()))
 		w.wantHost(h, 2, 0, false)

@@ -33,7 +33,7 @@ func TestKilledNodesAreDetectedQuickly(t *testing.T) {
 func TestHungNodeIsDeclaredDown(t *testing.T) {
 	ring(t, 5, func(w *world) {
 		w.Network().Freeze("n3")
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		for _, id := range []string{"n1", "n2", "n4", "n5"} {
 			if m, _ := w.Node(id).Member("n3"); m.Status != membership.StatusDown {
 				t.Errorf("for %s a node that hangs is %s", id, m.Status)
@@ -53,7 +53,7 @@ func TestDownNodesStayInRing(t *testing.T) {
 		before := w.Node("n1").Ring()
 		w.Kill("n2")
 		w.WaitAgree()
-		pass(time.Hour)
+		elapse(time.Hour)
 		if after := w.Node("n1").Ring(); !after.Equal(before) {
 			t.Errorf("the ring changed from %v to %v", before.Weights(), after.Weights())
 		}
@@ -132,7 +132,7 @@ func TestCastsToDownMemberAreQueued(t *testing.T) {
 			w.ok("cast", genserver.Cast(w.Context(), w.Node("n1").Kernel(), "count@n2", "add", i))
 		}
 		w.Restart("n2")
-		pass(time.Second)
+		elapse(time.Second)
 		w.WaitAgree()
 		for i, n := range got {
 			if i != n {
@@ -153,9 +153,9 @@ func TestEvictionRemovesLongDownMembers(t *testing.T) {
 	bubble(t, clustertest.Config{Node: evict}, 5, func(w *world) {
 		w.Partition("n4", "n5")
 		w.WaitAgree()
-		pass(30 * time.Second)
+		elapse(30 * time.Second)
 		w.wantRing("n1 n2 n3 n4 n5", "n1", "n4")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 		w.wantRing("n1 n2 n3 n4 n5", "n4", "n5") // the smaller side evicts nobody
 		w.Heal()
@@ -174,7 +174,7 @@ func TestSingleMemberWithEvictionEnabledEvicts(t *testing.T) {
 	}
 	bubble(t, clustertest.Config{Node: evict}, 4, func(w *world) {
 		w.Kill("n4")
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 	})
 }
@@ -188,7 +188,7 @@ func TestReadmittedNodeKeepsItsWeight(t *testing.T) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n4", Weight: 9}))
 		w.WaitAgree()
 		w.Partition("n4")
-		pass(5 * time.Minute)
+		elapse(5 * time.Minute)
 		if _, in := w.Node("n1").Member("n4"); in {
 			t.Error("n4 was not evicted")
 		}
@@ -209,10 +209,10 @@ func TestEvictedDisklessNodeRejoinsOnlyWithReadmit(t *testing.T) {
 		}}
 		bubble(t, evicting, 4, func(w *world) {
 			w.Kill("n4")
-			pass(5 * time.Minute)
+			elapse(5 * time.Minute)
 			w.wantRing("n1 n2 n3", "n1")
 			w.Restart("n4")
-			pass(time.Minute)
+			elapse(time.Minute)
 			want := "n1 n2 n3"
 			if readmit {
 				want += " n4"
@@ -230,7 +230,7 @@ func TestEvictedNodeRetriesReadmission(t *testing.T) {
 	}}
 	bubble(t, evicting, 4, func(w *world) {
 		w.Kill("n4")
-		pass(5 * time.Minute)
+		elapse(5 * time.Minute)
 		w.Network().Change(transporttest.Any, transporttest.Any, func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 50*time.Millisecond, 50*time.Millisecond })
 		back := w.Restart("n4")
 		for e := range back.EventsSince(w.Context(), 0) {
@@ -239,12 +239,12 @@ func TestEvictedNodeRetriesReadmission(t *testing.T) {
 			}
 		}
 		w.Partition("n4")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if !back.Alone() {
 			t.Fatal("n4 is back over a network that is cut")
 		}
 		w.Heal()
-		pass(3 * time.Minute) // a node retries its seeds at least once a minute
+		elapse(3 * time.Minute) // a node retries its seeds at least once a minute
 		w.wantRing("n1 n2 n3 n4", "n1", "n4")
 	})
 }

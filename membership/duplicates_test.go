@@ -93,7 +93,7 @@ func withOriginal(t *testing.T, n int, adjust func(*membership.Config), test fun
 		}
 	}}
 	bubble(t, config, n, func(w *world) {
-		pass(time.Minute) // the links that were opened on demand close
+		elapse(time.Minute) // the links that were opened on demand close
 		test(w, original)
 	})
 }
@@ -174,10 +174,10 @@ func TestDuplicateDisturbsNoMember(t *testing.T) {
 			t.Run(fmt.Sprint(n, " members/", name), func(t *testing.T) {
 				withOriginal(t, n, onlyN2HasDisk, func(w *world, original membership.Config) {
 					load := w.openWork(time.Minute, w.Nodes()[:2])
-					pass(time.Second) // its link opens before the twin chooses a member without one
+					elapse(time.Second) // its link opens before the twin chooses a member without one
 					twin := start(w, original)
 					for range 4 {
-						pass(25 * time.Second)
+						elapse(25 * time.Second)
 						w.wantLost(twin)
 					}
 					load.Stop()
@@ -207,9 +207,9 @@ func TestOriginalRegainsItsIDFromAnAdmittedDuplicate(t *testing.T) {
 					w.Network().Freeze("n2")
 					twin := w.twinOf(original, func(c *membership.Config) { c.Join = []string{"n1:7022"} })
 					w.ok("join of the twin", twin.WaitConverged(w.Context()))
-					pass(outage)
+					elapse(outage)
 					w.Network().Thaw("n2")
-					pass(40 * time.Second)
+					elapse(40 * time.Second)
 					w.wantLost(twin)
 					w.wantOriginal()
 
@@ -218,7 +218,7 @@ func TestOriginalRegainsItsIDFromAnAdmittedDuplicate(t *testing.T) {
 					defer cancel()
 					_, _ = twin.Leave(ctx) // no member acknowledges it
 					w.ok("close", twin.Close())
-					pass(10 * time.Second)
+					elapse(10 * time.Second)
 					w.wantOriginal()
 				})
 			})
@@ -232,10 +232,10 @@ func TestRejectedProcessTakesOverAfterTheOriginal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withOriginal(t, 3, noDisk, func(w *world, original membership.Config) {
 				twin := w.twinOf(original, func(c *membership.Config) { c.Join = []string{seed} })
-				pass(time.Minute)
+				elapse(time.Minute)
 				w.wantLost(twin)
 				w.ok("close", w.Node("n2").Close())
-				pass(20 * time.Second)
+				elapse(20 * time.Second)
 				w.ok("routing", twin.CheckRouting())
 				if alone := seed == "n2:7022"; twin.Alone() != alone {
 					w.Errorf("the replacement is standalone: %t, want %t", twin.Alone(), alone)
@@ -261,7 +261,7 @@ func TestStandaloneOriginalIsNotRejectedByItsDuplicate(t *testing.T) {
 			defer c.Close()
 			processes = append(processes, c)
 			network.Host("second")
-			pass(time.Minute)
+			elapse(time.Minute)
 		}
 		first, second := processes[0].CheckRouting(), processes[1].CheckRouting()
 		if first != nil || !errors.Is(second, membership.ErrDuplicateID) || len(events(processes[0], membership.Clash)) > 0 {

@@ -41,7 +41,7 @@ func TestEachChangeEmitsEvent(t *testing.T) {
 		w.ok("remove", n4.Remove(w.Context(), "x"))
 		told("exited x n4 removed")
 		w.ok("change metadata", n4.SetMeta(w.Context(), map[string]string{"load": "high"}))
-		pass(time.Second)
+		elapse(time.Second)
 		told("changed n4")
 		w.Kill("n3")
 		told("down n3")
@@ -138,9 +138,9 @@ func TestEventLogBoundsBroadcastBytes(t *testing.T) {
 		before := testenv.Heap()
 		for range 4 * kept / size {
 			w.ok("broadcast", w.Node("n1").Broadcast(w.Context(), "topic", make([]byte, size)))
-			pass(time.Second)
+			elapse(time.Second)
 		}
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		if grown := testenv.Heap() - before; grown > kept*5/4 {
 			t.Errorf("messages of %d bytes take %d of n2, want some %d", 4*kept, grown, kept)
 		}
@@ -184,7 +184,7 @@ func TestBroadcastsReachEachMemberOnce(t *testing.T) {
 		}
 		w.Heal()
 		w.WaitAgree()
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		for _, c := range w.Nodes() {
 			var got []byte
 			for _, e := range events(c, membership.Message) {
@@ -212,7 +212,7 @@ func TestBroadcastCopiesItsBuffer(t *testing.T) {
 		w.ok("broadcast", w.Node("n1").Broadcast(w.Context(), "", buffer))
 		copy(buffer, "other")
 		w.Restart("n2") // it loses the broadcast, and must fetch it again
-		pass(9 * time.Second)
+		elapse(9 * time.Second)
 		if got := events(w.Node("n2"), membership.Message); len(got) != 1 || string(got[0].Body) != "first" {
 			t.Errorf("n2 got %+v", got)
 		}
@@ -236,7 +236,7 @@ func TestMetadataReachesAllMembers(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("change metadata", w.Node("n2").SetMeta(w.Context(), map[string]string{"role": "storage"}))
 		w.WaitAgree()
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		for _, c := range w.Nodes() {
 			if m, _ := c.Member("n2"); m.Meta["role"] != "storage" {
 				t.Errorf("%s has of n2 the metadata %v", c.ID(), m.Meta)

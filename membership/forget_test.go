@@ -37,9 +37,9 @@ func TestDeploymentForgetsItsPods(t *testing.T) {
 			}
 			w.Kill(pods[0])
 			pods = append(pods[1:], pod)
-			pass(20 * time.Second)
+			elapse(20 * time.Second)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("pod6 pod7 pod8", pods...)
 		for _, n := range []*membership.Cluster{w.Node("pod6"), w.Node("pod8"), client} {
 			s := n.State()
@@ -60,12 +60,12 @@ func TestStateReportsCollectionBlockers(t *testing.T) {
 	bubble(t, config, 3, func(w *world) {
 		w.Kill("n2")
 		w.depart("n3")
-		pass(30 * time.Second)
+		elapse(30 * time.Second)
 		if s := w.Node("n1").State(); s.CollectionBlockers != 1 || s.Collections != 0 {
 			w.Errorf("with a member down: %+v", s)
 		}
 		w.Restart("n2")
-		pass(30 * time.Second)
+		elapse(30 * time.Second)
 		if s := w.Node("n1").State(); s.CollectionBlockers != 0 || s.Collections != 1 {
 			w.Errorf("after its return: %+v", s)
 		}
@@ -92,7 +92,7 @@ func TestFormat2StateOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Ring = dir, "" }}, 0, func(w *world) {
-		pass(2 * time.Minute) // the fixture's last timestamp must be in the past
+		elapse(2 * time.Minute) // the fixture's last timestamp must be in the past
 		n := w.Add("n1")
 		s := n.State()
 		got := fmt.Sprintf("%s; %d IDs, %d collections, digest %x; n3 %s", ids(n), s.IDs, s.Collections, s.Digest, n.Why("n3").Operations[0].Reason)

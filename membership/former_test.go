@@ -35,10 +35,10 @@ func TestCastsToAFormerMemberAreDropped(t *testing.T) {
 						w.WaitAgree()
 						sender := a.latest[exit.sender]
 						fail(w)
-						pass(delay)
+						elapse(delay)
 						w.ok("cast", sender.cast("n3", 0, time.Second))
 						exit.do(w)
-						pass(time.Minute)
+						elapse(time.Minute)
 
 						sender.checkCasts()
 						if n := sender.Kernel().Stats().QueuedCasts; n != 0 {

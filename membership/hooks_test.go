@@ -34,7 +34,7 @@ func TestRingChanges(t *testing.T) {
 			w.Helper()
 			was := last.Load()
 			w.ok(what, do())
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			if now := last.Load(); !now.Equal(n.Ring()) || (now != was) != changed {
 				w.Errorf("%s: current is %v and changed is %v, want true and %v", what, now.Equal(n.Ring()), now != was, changed)
 			}
@@ -112,7 +112,7 @@ func TestDiscover(t *testing.T) {
 		w.ok("a node that finds another", converge(late))
 		stuck := w.Add("stuck")
 		w.ok("Join while Discover hangs", converge(stuck))
-		pass(5 * time.Minute)
+		elapse(5 * time.Minute)
 		if got := ids(late); len(late.Members()) != 3 {
 			w.Errorf("the ring is %s, want all three nodes", got)
 		}

@@ -108,21 +108,21 @@ func TestAddressOfAMemberGoesToAnotherRing(t *testing.T) {
 			for i, id := range tt.others {
 				others = append(others, s.pod(tt.theirs, id, fmt.Sprint("b", i), others...))
 			}
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			s.net.Cut("a0", "reused") // until the other ring has formed
 			a1.Kernel().Abort()
 			a1.Close()
 			b1 := s.pod(tt.theirs, db1, "reused", others...)
 			s.must(genserver.Cast(s.Context(), a0.Kernel(), "svc@"+db1, "do", ""))
 			s.net.Heal("a0", "reused")
-			pass(time.Second)
+			elapse(time.Second)
 			for range 300 {
 				if _, err := s.call(a0, db1); err == nil {
 					s.Fatal("a call reached the other ring")
 				}
 				_ = genserver.Cast(s.Context(), a0.Kernel(), "svc@"+db1, "do", "")
 				_ = a0.Broadcast(s.Context(), "news", nil)
-				pass(100 * time.Millisecond)
+				elapse(100 * time.Millisecond)
 			}
 			s.wantRefused(a0, db1)
 			if _, err := (membership.Operator{Kernel: a0.Kernel(), Node: db1}).State(s.Context()); !transport.NotDelivered(err) {
@@ -135,7 +135,7 @@ func TestAddressOfAMemberGoesToAnotherRing(t *testing.T) {
 				s.Error("no event reports the other ring")
 			}
 			a1 = s.pod(tt.ours, db1, "a1", a0)
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			s.wantAnswer(a0, db1, "a1")
 			if n := int(b1.handled.Load()) + len(events(b1.Cluster, membership.Message)); n > 0 {
 				s.Errorf("the other ring got %d requests and broadcasts", n)
@@ -211,7 +211,7 @@ func TestRingChangesWhileLinked(t *testing.T) {
 		x := s.pod("", "x", "x", a)
 		_, err := x.Leave(s.Context())
 		s.must(err)
-		pass(time.Second)
+		elapse(time.Second)
 		_, err = x.Kernel().Connect(s.Context(), a.Addr())
 		s.must(err)
 		s.wantAnswer(x, "a", "a") // as in a handoff
@@ -263,7 +263,7 @@ func TestProbeBeforeHelloIsIgnored(t *testing.T) {
 		for _, m := range []string{ping, hello, ping} {
 			s.must(genserver.Cast(s.Context(), k, "gossip@a", "said", []byte(m)))
 		}
-		pass(time.Second)
+		elapse(time.Second)
 		if n := acks.Load(); n != 1 {
 			s.Errorf("got %d ACKs, want 1, for the PING after HELLO", n)
 		}

@@ -59,12 +59,12 @@ func TestKernelSettingsApply(t *testing.T) {
 			w.Errorf("cast beyond BodyMax: got %v, want ErrTooLarge", err)
 		}
 		w.Kill("n2")
-		pass(time.Millisecond)
+		elapse(time.Millisecond)
 		if err := cast(2000); !errors.Is(err, transport.ErrTooLarge) {
 			w.Errorf("cast beyond QueueBytes: got %v, want ErrTooLarge", err)
 		}
 		w.ok("casts", errors.Join(cast(1), cast(1), cast(1)))
-		pass(time.Minute)
+		elapse(time.Minute)
 		mu.Lock()
 		defer mu.Unlock()
 		if seen["dropped box queue"] != 2 || seen["dropped box gave-up"] != 1 || seen["gave-up  "] == 0 || seen["dropped gossip not-connected"] > 0 {
@@ -101,13 +101,13 @@ func TestGossipSurvivesSmallLimitsAndBadOnEvent(t *testing.T) {
 			}
 		}
 		w.Partition("n2")
-		pass(5 * time.Minute)
+		elapse(5 * time.Minute)
 		want(membership.StatusDown)
 		w.Heal()
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		want(membership.StatusAlive)
 		w.Kill("n2")
-		pass(time.Second) // only the kernel's events reveal a crash so soon
+		elapse(time.Second) // only the kernel's events reveal a crash so soon
 		want(membership.StatusDown)
 	})
 }

@@ -82,9 +82,9 @@ func TestCallKeyFailsOnAnEmptyRing(t *testing.T) {
 		n1, n2 := w.Node("n1"), w.Node("n2")
 		w.Network().CutOneWay("n1", "n2")
 		go n1.Leave(w.Context())
-		pass(time.Millisecond)
+		elapse(time.Millisecond)
 		go n2.Leave(w.Context())
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		if err := callKey(n1); !errors.Is(err, membership.ErrTooFewMembers) {
 			w.Errorf("with the ring %q, got %v, want ErrTooFewMembers", ids(n1), err)
 		}

@@ -58,7 +58,7 @@ func TestSimultaneousDrainsLeaveOneHost(t *testing.T) {
 				var drains sync.WaitGroup
 				for i, o := range operators {
 					drains.Go(func() { errs[i] = o.Drain(w.Context()) })
-					pass(stagger)
+					elapse(stagger)
 				}
 				drains.Wait()
 				refused := slices.DeleteFunc(errs, func(err error) bool { return err == nil })
@@ -88,7 +88,7 @@ func TestKindOfAHostThatIsDownHasNoHost(t *testing.T) {
 		w.host("n3", "room", 0, 0)
 		w.host("n3", "cart", 0, 0)
 		w.Partition("n3")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := membership.KindsWithoutHost(w.Node("n1").Members(), nil); !slices.Equal(got, []string{"cart"}) {
 			w.Errorf("KindsWithoutHost() = %q, want cart", got)
 		}

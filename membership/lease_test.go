@@ -16,7 +16,7 @@ func TestSideWithLeaseEvicts(t *testing.T) {
 	holder, asked := "", make(map[string]int)
 	lease := func(id string) func(context.Context) bool {
 		return func(ctx context.Context) bool {
-			pass(3 * time.Second) // like a slow database; the node must keep running meanwhile
+			elapse(3 * time.Second) // like a slow database; the node must keep running meanwhile
 			mu.Lock()
 			defer mu.Unlock()
 			asked[id]++
@@ -32,14 +32,14 @@ func TestSideWithLeaseEvicts(t *testing.T) {
 	}}
 	bubble(t, c, 4, func(w *world) {
 		w.Partition("n3", "n4")
-		pass(50 * time.Second)
+		elapse(50 * time.Second)
 		mu.Lock()
 		if len(asked) != 0 {
 			t.Errorf("the lease was requested with no member to evict: %v", asked)
 		}
 		mu.Unlock()
 		for range 2 {
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			for id, want := range map[string]string{"n1": "n1 n2 n3 n4", "n2": "n1 n2 n3 n4", "n3": "n3 n4", "n4": "n3 n4"} {
 				if got := ids(w.Node(id)); got != want {
 					t.Errorf("the ring of %s is %q, want %q", id, got, want)
@@ -55,7 +55,7 @@ func TestSideWithLeaseEvicts(t *testing.T) {
 		}
 		mu.Unlock()
 		w.Heal()
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		if a, b := w.Node("n1").Alone(), w.Node("n2").Alone(); !a || !b {
 			t.Error("the side without the lease is not out")
 		}

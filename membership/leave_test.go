@@ -66,9 +66,9 @@ func TestLeaveDuringJoin(t *testing.T) {
 			w.Network().Change(transporttest.Any, transporttest.Any, func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 10*time.Millisecond, 10*time.Millisecond })
 			w.Add("n1")
 			w.Add("n2")
-			pass(time.Duration(after) * 10 * time.Millisecond)
+			elapse(time.Duration(after) * 10 * time.Millisecond)
 			w.leave("n2")
-			pass(time.Minute)
+			elapse(time.Minute)
 			w.wantRing("n2", "n2")
 			w.wantRing("n1", "n1")
 		})
@@ -99,7 +99,7 @@ func TestLeaveSurvivesRestart(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.leave("n3")
 		w.Restart("n3")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("n3", "n3")
 		w.wantRing("n1 n2", "n1", "n2")
 		w.meet("n3", "n2")
@@ -136,7 +136,7 @@ func TestLeaveDuringPartition(t *testing.T) {
 		}
 		w.wantRing("n3", "n3")
 		w.Heal()
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("n1 n2", "n1", "n2")
 		w.wantRing("n3", "n3")
 		w.wantRing("n4", "n4")
@@ -183,12 +183,12 @@ func TestFormerMemberIsNotReportedStoppedOrDown(t *testing.T) {
 		_, err := w.Node("n3").Leave(w.Context())
 		w.ok("leave", err)
 		w.Kill("n4")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n4"))
-		pass(time.Second)
+		elapse(time.Second)
 		w.Add("n5")
 		w.meet("n5", "n1")
-		pass(time.Minute)
+		elapse(time.Minute)
 		for id, want := range map[string]string{"n1": "down n4;", "n2": "down n4;", "n5": ""} {
 			got := ""
 			for _, e := range events(w.Node(id), membership.Stopped, membership.Down) {

@@ -29,13 +29,13 @@ func TestHealthyRolloutLogsNoWarning(t *testing.T) {
 				w.leave(id)
 			}
 			w.ok("close", w.Node(id).Close())
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 			w.Restart(id)
-			pass(settlesIn)
+			elapse(settlesIn)
 			for _, o := range a.running() {
 				w.ok("cast", o.cast(id, 0, time.Second))
 			}
-			pass(time.Second)
+			elapse(time.Second)
 		}
 		for _, o := range a.runs {
 			if o.warnings.count("\n") > 0 || o.missing() > 0 {
@@ -52,7 +52,7 @@ func TestSeedOfAnotherRingIsAWarning(t *testing.T) {
 	}
 	observed(t, 1, ownRing, func(w *world, a *audience) {
 		w.Add("n2")
-		pass(10 * time.Minute)
+		elapse(10 * time.Minute)
 		if n := a.latest["n2"].warnings.count("another ring"); n < 1 || n > 10 {
 			w.Errorf("got %d warnings in ten minutes, want 1 to 10", n)
 		}

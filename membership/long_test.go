@@ -23,11 +23,11 @@ func TestOversizedGossipIsSplitAndDelivered(t *testing.T) {
 			nodes[i] = membership.Node{ID: id, Addr: id + ":7022"}
 		}
 		w.ok("insert", w.Node("n1").Insert(w.Context(), nodes...))
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		w.Heal()
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.meet("n3", "n1")
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		for _, id := range []string{"n2", "n3"} {
 			if n := len(w.Node(id).Members()); n != len(nodes)+3 {
 				w.Errorf("%s knows %d members, want %d", id, n, len(nodes)+3)
@@ -57,7 +57,7 @@ func TestBroadcastSizeLimit(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		for _, n := range []int{membership.MaxBroadcast, membership.MaxBroadcast + 1} {
 			err := w.Node("n1").Broadcast(w.Context(), "", make([]byte, n))
-			pass(time.Second)
+			elapse(time.Second)
 			heard := 0
 			for _, e := range events(w.Node("n2"), membership.Message) {
 				if len(e.Body) == n {

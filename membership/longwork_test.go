@@ -126,7 +126,7 @@ func TestSeedsWithLongWork(t *testing.T) {
 				}
 				load.Stop()
 				w.WaitAgree()
-				pass(time.Minute)
+				elapse(time.Minute)
 				if n, got := len(w.Nodes()), int(links.open.Load()); got > 4*n {
 					w.Errorf("%d idle members have %d links, want at most eight each", n, got)
 				}
@@ -144,7 +144,7 @@ type swing struct {
 	added  int
 }
 
-func (s *swing) pause(limit time.Duration) { pass(time.Duration(s.dice.Int64N(int64(limit)))) }
+func (s *swing) pause(limit time.Duration) { elapse(time.Duration(s.dice.Int64N(int64(limit)))) }
 
 func (s *swing) resize(guests int) {
 	for len(s.guests) < guests {
@@ -206,10 +206,10 @@ func TestWorkOutlastsTheRemovalOfItsNode(t *testing.T) {
 			var links census
 			bubble(t, clustertest.Config{Node: func(c *membership.Config) { noDisk(c); links.watch(c) }}, 3, func(w *world) {
 				load := w.openWork(time.Minute, w.Nodes())
-				pass(time.Second)
+				elapse(time.Second)
 				w.ok(name, exit(w))
 				load.Stop()
-				pass(time.Minute)
+				elapse(time.Minute)
 				if got := links.open.Load(); got != 1 {
 					w.Errorf("%d links are open, want only that of n1 and n3", got)
 				}
@@ -243,13 +243,13 @@ func TestRelayThatShutsDownWaitsForCallsAndStreams(t *testing.T) {
 						})
 					}
 					defer longwork.Monitor(n1, "n2", func(error) {})() // it must not delay the relay
-					pass(time.Second)
+					elapse(time.Second)
 					if leaves {
 						_, err := relay.Leave(w.Context())
 						w.ok("leave", err)
 					}
 					work.Go(func() {
-						pass(time.Second)
+						elapse(time.Second)
 						if err := longwork.Call(n1, "n2", 0); err != nil {
 							w.Errorf("a new call does not take another relay: %v", err)
 						}
@@ -297,16 +297,16 @@ func TestForgottenConnectionsAreReplaced(t *testing.T) {
 					c.NoRelay = tt.noRelay
 				}}
 				bubble(t, config, tt.nodes, func(w *world) {
-					pass(10*time.Second + 300*time.Millisecond)
+					elapse(10*time.Second + 300*time.Millisecond)
 					w.ok("call", w.callState("n1", "n2"))
 					links.flushes.Add(1)
 					if busy {
 						w.wantCallsWithin(4*time.Second, "n1", "n2")
 					} else {
-						pass(6 * time.Second)
+						elapse(6 * time.Second)
 					}
 					w.wantCallsWithin(10*time.Millisecond, "n2", "n1")
-					pass(30 * time.Second)
+					elapse(30 * time.Second)
 					w.ok("agree", w.Agree())
 					if tt.nodes == 2 { // with no member to confirm it, a suspicion expires after one interval
 						return
@@ -334,7 +334,7 @@ func TestForgottenRetiredLinkDoesNotBlockItsSuccessor(t *testing.T) {
 			w.ok("call", longwork.Call(n1, "n2", 0))
 		}
 		call()
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		links.flushes.Add(1)
 		n1.Release("n2")
 		began := time.Now()

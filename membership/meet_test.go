@@ -97,7 +97,7 @@ func TestMeetBetweenMembersChangesNothing(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		before := w.Node("n3").Clock()
 		w.meet("n1", "n2")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if after := w.Node("n3").Clock(); !after.Equal(before) {
 			t.Errorf("the clock of the ring went from %v to %v", before, after)
 		}

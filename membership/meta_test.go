@@ -21,7 +21,7 @@ func TestSetMetaKey(t *testing.T) {
 		check := func(step string, err error, want meta) {
 			w.Helper()
 			w.ok(step, err)
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			for _, at := range w.Nodes() {
 				if m, _ := at.Member("n1"); !maps.Equal(m.Meta, want) {
 					w.Errorf("%s: %s has %v, want %v", step, at.ID(), m.Meta, want)
@@ -73,7 +73,7 @@ func TestChangedEventsDescribeTheChange(t *testing.T) {
 			{board: "0123456789003.m", cart: ""},
 		} {
 			w.ok("SetMetaKeys", w.Node("n1").SetMetaKeys(w.Context(), change))
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 		}
 		const started, stopped = "started hosting board, cart", "restarted its host of board and stopped hosting cart"
 		for id, want := range map[string][]string{"n1": {started, stopped}, "n2": {started, "changed its metadata", stopped}} {

@@ -116,7 +116,7 @@ func (a *audience) serve(c *membership.Cluster) (*genserver.Server, error) {
 				o.errorf("cast %+v arrived after number %d", m, last[m.Run])
 			}
 			last[m.Run] = m.Seq
-			pass(m.Takes)
+			elapse(m.Takes)
 			a.locked(func() { a.runs[m.Run].handled++ })
 			return struct{}{}, nil
 		})

@@ -112,7 +112,7 @@ func TestUnsignedChangesAreIgnored(t *testing.T) {
 		w.ok("insert", evil.Insert(w.Context(), node("x", 0)))
 		w.ok("update", evil.Update(w.Context(), node("n2", 9)))
 		w.ok("remove", evil.Remove(w.Context(), "n3"))
-		pass(time.Minute)
+		elapse(time.Minute)
 		for _, id := range []string{"n1", "n2", "n3"} {
 			c := w.Node(id)
 			if got := ids(c); got != "evil n1 n2 n3" || weight(c, "n2") != 3 {
@@ -137,7 +137,7 @@ func TestSignaturesAreVerifiedOnLoad(t *testing.T) {
 	config := clustertest.Config{Node: func(c *membership.Config) { c.Operators = operators }}
 	bubble(t, config, 1, func(w *world) {
 		w.ok("insert", w.Node("n1").Insert(w.Context(), node("x", 0)))
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.Restart("n1")
 		w.wantRing("n1 x", "n1")
 		operators = []ed25519.PublicKey{key.Public().(ed25519.PublicKey)}

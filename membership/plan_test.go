@@ -36,7 +36,7 @@ func TestRevertOfUncommittedPlanChangesNothing(t *testing.T) {
 		p, err := c.Plan(membership.Changes{Insert: []membership.Node{node("x", 1)}})
 		w.ok("plan", err)
 		w.ok("insert", w.Node("n2").Insert(w.Context(), node("x", 1)))
-		pass(time.Second)
+		elapse(time.Second)
 		if err := p.Commit(w.Context()); !errors.Is(err, membership.ErrChanged) {
 			t.Errorf("commit: %v, want ErrChanged", err)
 		}

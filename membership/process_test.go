@@ -362,7 +362,7 @@ func TestProcessesReceiveAllCastsOfAShortLivedClient(t *testing.T) {
 
 	for round := 1; round <= testenv.Size(1, 2, 10); round++ {
 		startProcess(t, clientProcess, "", members[0].addr).do("$cast")
-		for began := time.Now(); counted() != round*burstLen; pass(10 * time.Millisecond) {
+		for began := time.Now(); counted() != round*burstLen; elapse(10 * time.Millisecond) {
 			if time.Since(began) > 30*time.Second {
 				t.Fatalf("the members handled %d of %d casts", counted(), round*burstLen)
 			}

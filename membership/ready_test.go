@@ -22,7 +22,7 @@ func TestFormerMemberRoutesNoKeys(t *testing.T) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n2"))
 		_, err := w.Node("n3").Leave(w.Context())
 		w.ok("leave", err)
-		pass(time.Second)
+		elapse(time.Second)
 		for _, id := range []string{"n2", "n3"} {
 			n := w.Node(id)
 			_, err := membership.Operator{Kernel: n.Kernel(), Node: id}.Owners(w.Context(), "k", 1)
@@ -59,10 +59,10 @@ func TestMinMembers(t *testing.T) {
 		a = s.start("a", c)
 		want("restarted with a record of a live member", false)
 		s.network.Heal("a", "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		want("healed", true)
 		b.Close()
-		pass(time.Second)
+		elapse(time.Second)
 		want("the other member stopped", false)
 	})
 }
@@ -93,7 +93,7 @@ func TestIgnoredZoneAndWeightAreLogged(t *testing.T) {
 			log.wantLogged(t, "differs", 0)
 			c.Zone, c.Weight = "west", 5
 			s.start("b", c)
-			pass(time.Minute)
+			elapse(time.Minute)
 			log.wantLogged(t, "configured=west ring=east", 1)
 			log.wantLogged(t, "configured=5 ring=2", 1)
 		})
@@ -112,7 +112,7 @@ func TestEndOfContextIsLogged(t *testing.T) {
 			t.Error(err)
 		}
 		cancel(errors.New("startup deadline"))
-		pass(time.Minute)
+		elapse(time.Minute)
 		log.wantLogged(t, "context passed to Start ended", 1)
 		log.wantLogged(t, `cause="startup deadline"`, 1)
 	})
@@ -137,7 +137,7 @@ func TestBadAdvertisedAddressesAreLogged(t *testing.T) {
 				b := s.start("b", membership.Config{ID: "b", Advertise: tt.advertise, Join: []string{"a:7022"}})
 				s.wantAlive(5*time.Second, 2, a, b)
 				before, _ := a.Kernel().Peer("b")
-				pass(5 * time.Minute)
+				elapse(5 * time.Minute)
 				log.wantLogged(t, "advertises this node's address", tt.shared)
 				log.wantLogged(t, "cannot be dialed", tt.undialable)
 				if after, _ := a.Kernel().Peer("b"); !after.Since.Equal(before.Since) {

@@ -79,7 +79,7 @@ func (s *site) wantAlive(d time.Duration, want int, nodes ...*membership.Cluster
 			if time.Now().After(deadline) {
 				s.Fatalf("after %v, %s has members %v, want %d alive", d, n.ID(), n.Members(), want)
 			}
-			pass(50 * time.Millisecond)
+			elapse(50 * time.Millisecond)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestSeedReplacedUnderNewIDIsMet(t *testing.T) {
 					old.Kernel().Abort()
 				}
 				old.Close()
-				pass(time.Minute)
+				elapse(time.Minute)
 				s.wantAlive(20*time.Second, 3, s.start("seed", membership.Config{ID: "new", Join: join}), a, b)
 			})
 		})
@@ -141,7 +141,7 @@ func (s *site) formAndStop(n int, start func(int, string) *membership.Cluster) {
 			s.Errorf("pod%d is not ready after its successors stopped", i)
 		}
 		nodes[i].Close()
-		pass(time.Second)
+		elapse(time.Second)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestRestartedMemberThatIsItsOnlySeedIsReady(t *testing.T) {
 		a, b := s.start("a", c), s.start("b", membership.Config{ID: "b", Join: c.Join})
 		s.wantAlive(10*time.Second, 2, a, b)
 		b.Close()
-		pass(time.Second)
+		elapse(time.Second)
 		a.Close()
 		if !converges(s.start("a", c), time.Second) {
 			t.Error("the last member is not ready after a restart")
@@ -211,7 +211,7 @@ func TestSilentSeedsAreDialedConcurrently(t *testing.T) {
 				join = append(join, host+":7022")
 			}
 			s.wantAlive(tt.limit, 2, s.start("b", membership.Config{ID: "b", Join: join}))
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			if peak := int(s.peak.Load()); peak < min(tt.silent, 32) || peak > 33 { // one is for the member
 				t.Errorf("%d silent seeds: up to %d dials at once, want a limit of 32", tt.silent, peak)
 			}
@@ -243,7 +243,7 @@ func TestSoleSeedWithoutStateIsReadyOnlyInItsCluster(t *testing.T) {
 			}
 			s.wantAlive(10*time.Second, 3, a, b, c)
 			a.Close()
-			pass(absence)
+			elapse(absence)
 			if a = start("a"); !converges(a, 3*time.Second) || a.Alone() {
 				t.Errorf("after an absence of %v, the seed is ready alone or too late, with members %q", absence, ids(a))
 			}
@@ -260,7 +260,7 @@ func TestSeedWithoutJoinIsRedialedQuickly(t *testing.T) {
 		}
 		for range 10 {
 			a.Close()
-			pass(3 * time.Minute)
+			elapse(3 * time.Minute)
 			a = s.start("a", membership.Config{ID: "a"})
 			s.wantAlive(3*time.Second, 2, a, b)
 		}
@@ -284,15 +284,15 @@ func TestNodesThatLeftRejoinTogether(t *testing.T) {
 			}
 			a := start("a")
 			for _, n := range []*membership.Cluster{start("b"), start("c")} {
-				pass(5 * time.Second)
+				elapse(5 * time.Second)
 				if _, err := n.Leave(s.Context()); err != nil {
 					s.Fatal(err)
 				}
 				n.Close()
 			}
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			b, c := start("b", "b:7022", "c:7022"), start("c", "b:7022", "c:7022")
-			pass(90 * time.Second)
+			elapse(90 * time.Second)
 			s.wantAlive(0, 3, a, b, c)
 		})
 	}
@@ -307,12 +307,12 @@ func TestSoleSeedThatLeftBringsNewcomersIntoItsCluster(t *testing.T) {
 		w.Partition("n2", "n3")
 		w.Restart("n1")
 		w.Add("n4")
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		w.wantRing("n1 n4", "n1")
 
 		w.Restart("n1")
 		w.Heal()
-		pass(settlesIn)
+		elapse(settlesIn)
 		w.wantRing("n1 n2 n3 n4", "n1", "n2", "n3", "n4")
 	})
 }
@@ -328,9 +328,9 @@ func TestSeedThatMovedToAnotherClusterStaysThere(t *testing.T) {
 		w.leave("n1")
 		w.Add("n3")
 		w.meet("n3", "n1")
-		pass(settlesIn)
+		elapse(settlesIn)
 		w.Restart("n1")
-		pass(settlesIn)
+		elapse(settlesIn)
 		w.wantRing("n1 n3", "n1", "n3")
 		w.wantRing("n2", "n2")
 	})

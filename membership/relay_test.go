@@ -30,7 +30,7 @@ func (w *world) wantCallsWithin(limit time.Duration, from, to string) {
 	began := time.Now()
 	err := w.callState(from, to)
 	for ; err != nil && time.Since(began) < limit; err = w.callState(from, to) {
-		pass(10 * time.Millisecond)
+		elapse(10 * time.Millisecond)
 	}
 	if took := time.Since(began); err != nil || took > limit {
 		w.Fatalf("calls from %s to %s after %v: %v; want success within %v", from, to, took, err, limit)
@@ -64,15 +64,15 @@ func TestCutLinkIsRelayedUntilItHeals(t *testing.T) {
 					if busy {
 						w.wantCallsWithin(4*time.Second, "n1", "n2")
 					} else {
-						pass(6 * time.Second)
+						elapse(6 * time.Second)
 					}
 					w.wantCallsWithin(time.Millisecond, "n2", "n1")
-					pass(time.Minute)
+					elapse(time.Minute)
 					if l := w.Node("n1").Links(w.Context()); l[0].Via != "n3" || l[1].Via != "" {
 						w.Errorf("got the links %+v, want only n2 via n3", l)
 					}
 					w.Network().Heal("n1", "n2")
-					pass(15 * time.Second)
+					elapse(15 * time.Second)
 					w.wantPathEvents("n1", "relayed n2 n3, direct n2")
 					w.wantPathEvents("n2", "relayed n1 n3, direct n1")
 					if downs := events(w.Node("n3"), membership.Down); len(downs) > 0 {
@@ -87,7 +87,7 @@ func TestCutLinkIsRelayedUntilItHeals(t *testing.T) {
 func TestSparseMeshRelaysTheFirstDial(t *testing.T) {
 	config := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.MeshLimit = "", 4 }}
 	bubble(t, config, 14, func(w *world) {
-		pass(time.Minute)
+		elapse(time.Minute)
 		for _, n := range w.Nodes()[1:] {
 			if p, _ := w.Node("n1").Kernel().Peer(n.ID()); !p.Connected {
 				w.Network().Cut("n1", n.ID())
@@ -105,19 +105,19 @@ func TestPausesAndCrashesUseNoRelay(t *testing.T) {
 			w.Network().Freeze("n2")
 			time.AfterFunc(pause, func() { w.Network().Thaw("n2") })
 			w.wantCallsWithin(pause+time.Second, "n1", "n2")
-			pass(20 * time.Second)
+			elapse(20 * time.Second)
 		}
 		w.Kill("n2")
-		pass(200 * time.Millisecond)
+		elapse(200 * time.Millisecond)
 		if m, _ := w.Node("n1").Member("n2"); m.Status != membership.StatusDown {
 			w.Errorf("200 ms after its crash n2 is %s, want down", m.Status)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.Restart("n2")
 		w.Partition("n4")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.Heal()
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantPathEvents("n1", "")
 	})
 }
@@ -127,7 +127,7 @@ func TestRestartedMemberIsReachedAcrossACut(t *testing.T) {
 		w.Network().Cut("n1", "n2")
 		w.wantCallsWithin(4*time.Second, "n1", "n2")
 		w.Kill("n2")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.Restart("n2")
 		w.wantCallsWithin(8*time.Second, "n1", "n2")
 	})
@@ -162,7 +162,7 @@ func TestNoRelayOnAnyNodeLeavesThePairUnreachable(t *testing.T) {
 				w.Network().Cut("n1", "n2")
 				for range 20 {
 					_ = w.callState("n1", "n2")
-					pass(5 * time.Second)
+					elapse(5 * time.Second)
 				}
 				if err := w.callState("n1", "n2"); !transport.NotDelivered(err) || !strings.Contains(err.Error(), `"n1" cannot reach "n2"`) {
 					w.Errorf("got %v, want an undelivered call that names both nodes", err)
@@ -174,7 +174,7 @@ func TestNoRelayOnAnyNodeLeavesThePairUnreachable(t *testing.T) {
 					w.Errorf("Unreachable = %q, want n2", got)
 				}
 				w.Network().Heal("n1", "n2")
-				pass(15 * time.Second)
+				elapse(15 * time.Second)
 				w.wantPathEvents("n1", "unreachable n2, direct n2")
 				if got := w.Node("n1").Unreachable(); len(got) > 0 {
 					w.Errorf("Unreachable = %q after the link has healed", got)
@@ -193,7 +193,7 @@ func TestMemberRelaysOnlyBetweenLiveMembers(t *testing.T) {
 		w.ok("insert", w.Node("n1").Insert(w.Context(), membership.Node{ID: "unheard", Addr: "unheard:7022"}))
 		w.ok("close", w.Node("n4").Close())
 		w.Kill("n5")
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		ask := func(from *transport.Kernel, target string) error {
 			ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 			defer cancel()
@@ -233,7 +233,7 @@ func TestRestartOfARelayFailsNoCall(t *testing.T) {
 					w.ok("register", w.Node(to).Kernel().Register("slow", slowService{}))
 					for i := range 4 {
 						load.Go(func() {
-							for pass(time.Duration(i) * 230 * time.Millisecond); time.Now().Before(end); {
+							for elapse(time.Duration(i) * 230 * time.Millisecond); time.Now().Before(end); {
 								if _, err := w.Node(from).Kernel().Call(w.Context(), to, "slow", transport.Message{}); err != nil {
 									w.Errorf("call from %s: %v", from, err)
 									return
@@ -242,7 +242,7 @@ func TestRestartOfARelayFailsNoCall(t *testing.T) {
 						})
 					}
 				}
-				pass(1100 * time.Millisecond)
+				elapse(1100 * time.Millisecond)
 				p, _ := w.Node("n1").Kernel().Peer("n2")
 				stop(w, w.Node(p.Via))
 				load.Wait()
@@ -290,11 +290,11 @@ func TestProxyThatHidesACrashIsLogged(t *testing.T) {
 		}}
 		bubble(t, config, 3, func(w *world) {
 			w.Kill("n2")
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			if m, _ := w.Node("n1").Member("n2"); m.Status != membership.StatusDown {
 				w.Errorf("proxied=%v: n2 is %s, want down", proxied, m.Status)
 			}
-			pass(time.Minute)
+			elapse(time.Minute)
 			if got := log.count(`a proxy there delays the detection of crashes" node=n1 member=n2`); got != want {
 				w.Errorf("proxied=%v: got %d warnings, want %d", proxied, got, want)
 			}

@@ -41,7 +41,7 @@ func TestRemovedNodeRejoinsByMeet(t *testing.T) {
 			w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
 			w.wantRing("n1 n2", "n1", "n2")
 			w.Restart("n3")
-			pass(time.Minute)
+			elapse(time.Minute)
 			w.wantRing("n3", "n3")
 			w.meet(from[:2], from[3:])
 			w.wantRing("n1 n2 n3", "n1", "n2", "n3")
@@ -65,7 +65,7 @@ func TestNodeRemovedWhileDownIsNotifiedOnRestart(t *testing.T) {
 		w.Kill("n3")
 		w.WaitAgree()
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
-		pass(time.Hour)
+		elapse(time.Hour)
 		back := w.Restart("n3")
 		if got := ids(back); got != "n1 n2 n3" {
 			t.Errorf("before contacting any member, n3 has the ring %q", got)
@@ -114,7 +114,7 @@ func TestStaleStateDoesNotRestoreRemovedNodes(t *testing.T) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n4"))
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 9}))
 		w.Kill("n1", "n2", "n4")
-		pass(48 * time.Hour) // the JavaScript library forgets its history after a day
+		elapse(48 * time.Hour) // the JavaScript library forgets its history after a day
 		for _, id := range []string{"n3", "n4", "n2", "n1"} {
 			w.Restart(id)
 		}
@@ -132,7 +132,7 @@ func TestRemovedNodesCanFormNewRing(t *testing.T) {
 		w.meet("n3", "n4")
 		w.wantRing("n3 n4", "n3", "n4")
 		w.wantRing("n1 n2", "n1", "n2")
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.wantRing("n3 n4", "n3", "n4")
 	})
 }
@@ -145,7 +145,7 @@ func TestRemovedNodesCanLeave(t *testing.T) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
 		together(
 			func() { w.leave("n3") },
-			func() { pass(time.Second); w.Heal() },
+			func() { elapse(time.Second); w.Heal() },
 		)
 		w.wantRing("n3", "n3")
 		w.wantRing("n1 n2", "n1", "n2")

@@ -36,35 +36,35 @@ func TestFormerProcessDoesNotDisplaceItsReplacement(t *testing.T) {
 			withOriginal(t, 3, adjust, func(w *world, original membership.Config) {
 				n1 := w.Node("n1")
 				w.Network().Cut("n2", transporttest.Any)
-				pass(time.Minute)
+				elapse(time.Minute)
 				expel := n1.Evict
 				if tt.inserted && !tt.forgotten {
 					expel = n1.Remove
 				}
 				w.ok("expel", expel(w.Context(), "n2"))
-				pass(20 * time.Second)
+				elapse(20 * time.Second)
 
 				twin := w.twinOf(original, noDisk)
-				pass(time.Second)
+				elapse(time.Second)
 				if tt.inserted {
 					w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2", Addr: twin.Addr()}))
 				} else {
 					w.ok("meet", twin.Meet(w.Context(), n1.Addr()))
 				}
-				pass(10 * time.Second)
+				elapse(10 * time.Second)
 				if tt.updated {
 					w.ok("update", n1.Update(w.Context(), membership.Node{ID: "n2", Weight: 7}))
 				}
 				if tt.restart {
 					w.ok("close", twin.Close())
 					twin = w.twinOf(original, func(c *membership.Config) { c.Join = []string{n1.Addr()} })
-					pass(10 * time.Second)
+					elapse(10 * time.Second)
 				}
 
 				w.ok("serve", longwork.Serve(twin.Kernel()))
 				w.Network().Heal("n2", transporttest.Any)
 				for range 45 {
-					pass(time.Second)
+					elapse(time.Second)
 					w.ok("routing of the replacement", twin.CheckRouting())
 					w.ok("call of the replacement", longwork.Call(n1.Kernel(), "n2", 0))
 				}
@@ -79,22 +79,22 @@ func TestRejectedProcessDoesNotDisplaceARestartingReplacement(t *testing.T) {
 	withOriginal(t, 3, noDisk, func(w *world, original membership.Config) {
 		n1, former := w.Node("n1"), w.Node("n2")
 		w.Network().Cut("n2", transporttest.Any)
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("evict", n1.Evict(w.Context(), "n2"))
 		twin := w.twinOf(original, noDisk)
 		w.ok("meet", twin.Meet(w.Context(), n1.Addr()))
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		w.Network().Heal("n2", transporttest.Any)
-		pass(time.Minute)
+		elapse(time.Minute)
 
 		w.ok("close", twin.Close())
-		pass(time.Minute)
+		elapse(time.Minute)
 		if err := former.CheckRouting(); !errors.Is(err, membership.ErrIDGivenUp) {
 			w.Errorf("the former process reports %v, want ErrIDGivenUp", err)
 		}
 		twin = w.twinOf(original, func(c *membership.Config) { c.Join = []string{n1.Addr()} })
 		w.ok("serve", longwork.Serve(twin.Kernel()))
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		w.ok("routing of the replacement", twin.CheckRouting())
 		w.ok("call of the replacement", longwork.Call(n1.Kernel(), "n2", 0))
 	})
@@ -110,12 +110,12 @@ func TestRejectedProcessEvictsNoMember(t *testing.T) {
 			twin := w.twinOf(original, func(c *membership.Config) {
 				c.Dir, c.Eviction = dir, membership.Eviction{After: 5 * time.Second, Side: side}
 			})
-			pass(3 * time.Minute)
+			elapse(3 * time.Minute)
 			if members, warning := len(twin.Members()), twin.State().EvictionBlocked; members != 3 || warning != "" {
 				w.Errorf("%v: got %d members and the warning %q, want 3 and none", side, members, warning)
 			}
 			w.ok("close", w.Node("n2").Close())
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			w.ok("routing of the twin", twin.CheckRouting())
 		})
 	}
@@ -133,16 +133,16 @@ func TestFormerProcessReturnsWithAMember(t *testing.T) {
 		}
 		w.Network().Host("twin")
 		eachPath(w.Network().Cut)
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("evict", w.Node("n1").Evict(w.Context(), "n2"))
 		twin := w.twinOf(original, noDisk)
 		w.ok("meet", twin.Meet(w.Context(), "n1:7022"))
 		w.ok("serve", longwork.Serve(twin.Kernel()))
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 
 		eachPath(w.Network().Heal)
 		for range 60 {
-			pass(time.Second)
+			elapse(time.Second)
 			w.ok("routing of the replacement", twin.CheckRouting())
 			w.ok("call of the replacement", longwork.Call(w.Node("n1").Kernel(), "n2", 0))
 		}
@@ -157,17 +157,17 @@ func TestReinsertedProcessKeepsItsID(t *testing.T) {
 		n1 := w.Node("n1")
 		w.ok("serve", longwork.Serve(w.Node("n2").Kernel()))
 		w.Network().Cut("n2", transporttest.Any)
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("remove", n1.Remove(w.Context(), "n2"))
 		w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2"}))
-		pass(time.Second)
+		elapse(time.Second)
 		w.Network().Heal("n2", transporttest.Any)
-		pass(time.Minute)
+		elapse(time.Minute)
 
 		dir := filepath.Join(w.TempDir(), "copy")
 		w.ok("copy", os.CopyFS(dir, os.DirFS(original.Dir)))
 		twin := w.twinOf(original, func(c *membership.Config) { c.Dir = dir })
-		pass(25 * time.Second)
+		elapse(25 * time.Second)
 		w.wantLost(twin)
 		w.wantOriginal()
 	})

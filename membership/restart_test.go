@@ -17,7 +17,7 @@ import (
 func TestWholeClusterRestartsFromDisk(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 7}))
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		w.Kill("n1", "n2", "n3")
 		for _, id := range []string{"n1", "n2", "n3"} {
 			back := w.Restart(id)
@@ -46,7 +46,7 @@ func TestLocalChangeSurvivesCrash(t *testing.T) {
 func TestCloseSavesRemoteChanges(t *testing.T) {
 	ringOnDisk(t, 2, func(w *world) {
 		w.ok("insert", w.Node("n2").Insert(w.Context(), node("n3", 4)))
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		w.ok("close", w.Node("n1").Close())
 		w.Kill("n2")
 		if got := ids(w.Restart("n1")); got != "n1 n2 n3" {
@@ -87,7 +87,7 @@ func TestNodeRestartsAtNewAddress(t *testing.T) {
 			addr["n2"] = "n2:9000"
 			w.Restart("n2")
 			w.wantRing("n1 n2 n3", "n1", "n2", "n3")
-			pass(time.Minute)
+			elapse(time.Minute)
 			for _, id := range []string{"n1", "n3"} {
 				if m, _ := w.Node(id).Member("n2"); m.Addr != "n2:9000" || m.Status != membership.StatusAlive {
 					t.Errorf("with its disk %t: %s has n2 at %s, %s", disk, id, m.Addr, m.Status)
@@ -95,7 +95,7 @@ func TestNodeRestartsAtNewAddress(t *testing.T) {
 			}
 			w.Network().Refuse("n3") // so that n3 must dial n2
 			w.Restart("n3")
-			pass(time.Minute)
+			elapse(time.Minute)
 			w.wantMesh()
 		})
 	}
@@ -119,7 +119,7 @@ func TestUpdateRedirectsToOriginalAddress(t *testing.T) {
 		w.Wipe("n3")
 		addr = "n3:7022"
 		w.Restart("n3")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if !w.Node("n3").Alone() {
 			t.Fatal("n3 was found at an address that no member should dial")
 		}
@@ -137,7 +137,7 @@ func withClosedNode(t *testing.T, change func(dir string), test func(w *world, d
 	c := clustertest.Config{Node: func(c *membership.Config) { dir = c.Dir }}
 	bubble(t, c, 2, func(w *world) {
 		w.ok("update", w.Node("n2").Update(w.Context(), membership.Node{ID: "n1", Weight: 7}))
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		w.ok("close", w.Node("n2").Close())
 		change(dir)
 		test(w, dir, func() error {
@@ -280,7 +280,7 @@ func TestNodeSurvivesFullDisk(t *testing.T) {
 			if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), "free some disk space") {
 				t.Errorf("a change when the disk is full: %v", err)
 			}
-			pass(time.Minute) // the first attempt removes the symlink
+			elapse(time.Minute) // the first attempt removes the symlink
 		}
 		// A directory with this name prevents the file from being created.
 		w.ok("block the disk", os.MkdirAll(filepath.Join(block, "x"), 0o700))
@@ -288,12 +288,12 @@ func TestNodeSurvivesFullDisk(t *testing.T) {
 			t.Errorf("a change that is not on disk: %v", err)
 		}
 		w.ok("update elsewhere", w.Node("n2").Update(w.Context(), membership.Node{ID: "n2", Weight: 9}))
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := ids(n1); got != "n1 n2" || weight(n1, "n2") != 9 {
 			t.Errorf("with a full disk n1 knows %q, and n2 with weight %d", got, weight(n1, "n2"))
 		}
 		w.ok("make room", os.RemoveAll(block))
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("insert", n1.Insert(w.Context(), node("n3", 0)))
 		var told []membership.EventKind
 		for _, e := range events(n1, membership.Unsaved, membership.Saved) {
@@ -324,9 +324,9 @@ func TestDuplicateIDAcrossPartition(t *testing.T) {
 		w.WaitAgree()
 		dup := w.Add("twin")
 		w.ok("the twin meets", dup.Meet(w.Context(), "n1:7022"))
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.Heal()
-		pass(time.Minute)
+		elapse(time.Minute)
 		for _, id := range []string{"n1", "n3"} {
 			if m, _ := w.Node(id).Member("n2"); m.Addr != "n2:7022" || m.Status != membership.StatusAlive {
 				t.Errorf("%s has n2 at %s, %s", id, m.Addr, m.Status)
@@ -336,7 +336,7 @@ func TestDuplicateIDAcrossPartition(t *testing.T) {
 			t.Errorf("the process that gave up its ID emitted %+v", told)
 		}
 		before := w.Network().Stats("*", "*").Bytes
-		pass(time.Minute)
+		elapse(time.Minute)
 		if rate := (w.Network().Stats("*", "*").Bytes - before) / 60; rate > 5000 {
 			t.Errorf("gossip about the duplicate continues at %d bytes a second", rate)
 		}

@@ -109,13 +109,13 @@ func TestRingBeyondPointLimitCanBeRepaired(t *testing.T) {
 		w.ok("configure", n1.Configure(w.Context(), membership.Settings{Layout: membership.Layout{Points: 1 << 15}}))
 		w.ok("update", n2.Update(w.Context(), node("n2", 10_000)))
 		w.Heal()
-		pass(10 * time.Second)
-		if !n1.Ring().Equal(last) {
-			t.Error("a ring that cannot be is not the last one that could")
+		elapse(10 * time.Second)
+		if got := n1.Ring(); !got.Equal(last) {
+			t.Errorf("beyond the point limit, Ring() = %v, want the last valid ring, %v", got, last)
 		}
 		w.ok("configure again", n1.Configure(w.Context(), before))
 		if got := maps.Collect(n1.Ring().Weights())["n2"]; got != 10_000 {
-			t.Errorf("n2 has weight %d", got)
+			t.Errorf("after the repair, n2 has weight %d, want 10000", got)
 		}
 	})
 }

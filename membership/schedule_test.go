@@ -127,7 +127,7 @@ func (s *schedule) play(w *world) {
 		s.Add(id)
 	}
 	s.observe(s.AddClient("web"))
-	pass(10 * time.Second)
+	elapse(10 * time.Second)
 
 	for _, stress := range []func(){s.checkBacklog, s.checkBursts} {
 		for range 7 {
@@ -135,7 +135,7 @@ func (s *schedule) play(w *world) {
 			s.traffic()
 			pause := pick(s.dice, 10*time.Millisecond, time.Second, 8*time.Second, 45*time.Second)
 			s.note("%v", pause)
-			pass(pause)
+			elapse(pause)
 			s.checkViews()
 			if s.t.Failed() {
 				return
@@ -308,7 +308,7 @@ func (s *schedule) settle() {
 	if !s.latest[onlySeed].runs() {
 		s.Restart(onlySeed)
 	}
-	pass(settlesIn)
+	elapse(settlesIn)
 	seed := s.latest[onlySeed]
 	s.operate(seed)
 
@@ -352,16 +352,16 @@ func (s *schedule) operate(seed *observer) {
 		for _, o := range s.running() {
 			if o != seed && !o.config.Client {
 				s.ok("meet", seed.Meet(s.Context(), o.Addr()))
-				pass(time.Second)
+				elapse(time.Second)
 			}
 		}
-		pass(settlesIn)
+		elapse(settlesIn)
 	}
 
 	if !slices.ContainsFunc(s.running(), func(o *observer) bool { return !o.config.Client && !o.Out() }) {
 		s.note("no member is left, so the seed founds a ring")
 		s.ok("update", seed.Update(s.Context(), membership.Node{ID: seed.ID(), Addr: seed.Addr()}))
-		pass(settlesIn)
+		elapse(settlesIn)
 	}
 }
 
@@ -409,7 +409,7 @@ func (s *schedule) checkBroadcast(from *observer) {
 	if err := from.Broadcast(s.Context(), topic, nil); err != nil && !from.Alone() {
 		from.errorf("%v", err)
 	}
-	pass(3 * time.Second)
+	elapse(3 * time.Second)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.running() {
@@ -446,7 +446,7 @@ func (s *schedule) checkBacklog() {
 	server := s.flood(from, to)
 	defer s.endHangs()
 	for range 8 { // longer than Ready tolerates failed polls
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if err := from.probes.Ready(s.Context()); err != nil {
 			from.errorf("the backlog has made it unready: %v", err)
 		}
@@ -467,7 +467,7 @@ func (s *schedule) checkBacklog() {
 // a member, which end right after sending them.
 func (s *schedule) checkBursts() {
 	job := s.observe(s.AddClient("job"))
-	pass(40 * time.Second) // idle links close
+	elapse(40 * time.Second) // idle links close
 	for _, from := range []*observer{job, pick(s.dice, s.routing()...)} {
 		s.note("burst from %s", from.config.ID)
 		before := from.missing()
@@ -483,7 +483,7 @@ func (s *schedule) checkBursts() {
 		}
 		s.close(from)
 
-		pass(time.Second)
+		elapse(time.Second)
 		if lost := from.missing() - before; lost != 0 {
 			from.errorf("%d casts of bursts of %d were lost", lost, size)
 		}

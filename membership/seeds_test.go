@@ -24,7 +24,7 @@ func TestSeeds(t *testing.T) {
 			bubble(t, clustertest.Config{Seed: seed, Node: a.configure}, 5, func(w *world) {
 				p := &program{world: w, dice: rand.New(rand.NewPCG(seed, 0)), weights: make(map[string]int)}
 				for range 40 {
-					pass(time.Duration(p.dice.Int64N(int64(3 * time.Second))))
+					elapse(time.Duration(p.dice.Int64N(int64(3 * time.Second))))
 					p.step()
 					a.checkViews()
 				}

@@ -32,7 +32,7 @@ func TestOnlyLastingRejectionsBlameTheCookie(t *testing.T) {
 			}()
 			var log record
 			defer named(t, network, "a", "a", &log, "seed:7022").Close()
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			log.mu.Lock()
 			defer log.mu.Unlock()
 			if got := strings.Contains(log.text.String(), "check that the cookie matches"); got != want {

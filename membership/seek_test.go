@@ -203,7 +203,7 @@ func TestSeedWithOtherAdvertisedAddressIsNotMetRepeatedly(t *testing.T) {
 			if err := a.WaitConverged(ctx); err != nil {
 				t.Error(err)
 			}
-			pass(10 * time.Minute)
+			elapse(10 * time.Minute)
 			said.mu.Lock()
 			defer said.mu.Unlock()
 			if met := strings.Count(said.text.String(), `msg="joined through seed"`); met > 4 || strings.Contains(said.text.String(), "seed rejected") {
@@ -249,14 +249,14 @@ func TestNewNodeAtOldSeedAddressIsMet(t *testing.T) {
 		a := named(t, network, "a", "x", io.Discard)
 		b := named(t, network, "b", "b", io.Discard, "x:7022")
 		defer b.Close()
-		pass(time.Minute)
+		elapse(time.Minute)
 		a.Close()
 		a = named(t, network, "a", "y", io.Discard, "b:7022")
 		defer a.Close()
-		pass(time.Second)
+		elapse(time.Second)
 		d := named(t, network, "d", "x", io.Discard)
 		defer d.Close()
-		pass(5 * time.Minute)
+		elapse(5 * time.Minute)
 		if len(d.Members()) != 3 {
 			t.Errorf("d has members %v", d.Members())
 		}

@@ -26,14 +26,14 @@ func TestSeparateClusterOfEvictedNodes(t *testing.T) {
 			}}
 			bubble(t, config, 5, func(w *world) {
 				w.Kill("n4", "n5")
-				pass(time.Minute)
+				elapse(time.Minute)
 				w.Partition("n4", "n5")
 				seeds = []string{"n1:7022", "n2:7022", "n3:7022", "n4:7022", "n5:7022"}
 				w.Restart("n4")
 				w.Restart("n5")
-				pass(5 * time.Second)
+				elapse(5 * time.Second)
 				w.Heal()
-				pass(2 * time.Minute)
+				elapse(2 * time.Minute)
 
 				if readmit {
 					w.wantRing("n1 n2 n3 n4 n5", "n1", "n4", "n5")
@@ -55,7 +55,7 @@ func TestSeparateClusterOfEvictedNodes(t *testing.T) {
 				}
 
 				w.meet("n4", "n1")
-				pass(20 * time.Second)
+				elapse(20 * time.Second)
 				w.meet("n5", "n1")
 				w.wantRing("n1 n2 n3 n4 n5", "n1", "n4", "n5")
 			})

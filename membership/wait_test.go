@@ -26,7 +26,7 @@ func TestWaitConvergedNamesLaggingMembers(t *testing.T) {
 		if err := n1.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "converged: waiting for n3:") {
 			t.Errorf("n3 lacks a node, and cannot be reached: %v", err)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		w.ok("wait for those that are alive", n1.WaitConverged(w.Context()))
 	})
 }
@@ -45,7 +45,7 @@ func TestWaitConvergedWaitsForAllAndOpensNoLinks(t *testing.T) {
 			}
 			return n / 2
 		}
-		pass(3 * time.Minute)
+		elapse(3 * time.Minute)
 		before := links()
 		ctx, cancel := context.WithTimeout(w.Context(), 2*time.Second)
 		defer cancel()
@@ -59,7 +59,7 @@ func TestWaitConvergedWaitsForAllAndOpensNoLinks(t *testing.T) {
 					if _, in := c.Member("x"); in {
 						break
 					}
-					pass(time.Millisecond)
+					elapse(time.Millisecond)
 				}
 				w.ok("wait", c.WaitConverged(w.Context()))
 				for _, o := range w.Nodes() {
@@ -94,7 +94,7 @@ func TestWaitConvergedReturnsOnStandaloneNodes(t *testing.T) {
 		w.ok("leave", err)
 		wait(w, "wait after Leave", "n2")
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
-		pass(time.Second)
+		elapse(time.Second)
 		wait(w, "wait after being removed", "n3")
 		w.Restart("n3")
 		wait(w, "wait after being removed, and a restart", "n3")
@@ -115,7 +115,7 @@ func TestWaitConvergedIgnoresNeverSeenMembers(t *testing.T) {
 func TestWaitConvergedAcceptsSlowReplies(t *testing.T) {
 	for _, size := range []int{3, 20} { // with and without a full mesh
 		ring(t, size, func(w *world) {
-			pass(time.Minute)
+			elapse(time.Minute)
 			w.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 150 * time.Millisecond, DelayMax: 150 * time.Millisecond})
 			ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
 			defer cancel()

@@ -110,8 +110,8 @@ func events(c *membership.Cluster, kinds ...membership.EventKind) []membership.E
 	return events
 }
 
-// pass sleeps for d.
-func pass(d time.Duration) { <-time.After(d) }
+// elapse waits for d on the fake clock of a synctest bubble.
+func elapse(d time.Duration) { <-time.After(d) }
 
 func weight(c *membership.Cluster, id string) int {
 	m, _ := c.Member(id)

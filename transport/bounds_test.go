@@ -57,7 +57,7 @@ func TestPendingEventsAreBounded(t *testing.T) {
 				return sum
 			}
 			for start := time.Now(); counted() < 3*n && time.Since(start) < 5*time.Second; {
-				pass(time.Millisecond)
+				elapse(time.Millisecond)
 			}
 			close(slow)
 			select {

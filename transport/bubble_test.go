@@ -131,12 +131,12 @@ func (r *recorder) take(n int) {
 	}
 }
 
-// pass sleeps for d of the bubble's fake time.
-func pass(d time.Duration) { <-time.After(d) }
+// elapse waits for d on the fake clock of a synctest bubble.
+func elapse(d time.Duration) { <-time.After(d) }
 
 // settle waits until in-flight messages have been delivered and all goroutines are blocked.
 func settle() {
-	pass(100 * time.Millisecond)
+	elapse(100 * time.Millisecond)
 	synctest.Wait()
 }
 
@@ -182,13 +182,13 @@ func TestNodesThatDialEachOtherShareOneConnection(t *testing.T) {
 			var wait sync.WaitGroup
 			for n := range 20 {
 				wait.Go(func() {
-					pass(time.Duration(i*n) * 100 * time.Microsecond)
+					elapse(time.Duration(i*n) * 100 * time.Microsecond)
 					a.Cast(w.t.Context(), "b", "box", transport.Message{Body: []byte("x")})
 				})
 				wait.Go(func() { b.Cast(w.t.Context(), "a", "box", transport.Message{Body: []byte("x")}) })
 			}
 			wait.Wait()
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			if x, y := len(ra.bodies()), len(rb.bodies()); x != 20 || y != 20 {
 				w.t.Errorf("delay %d ms: a got %d casts and b %d, want 20 each", i, x, y)
 			}
@@ -257,7 +257,7 @@ func TestSendersWaitForBusyService(t *testing.T) {
 				sent.Add(1)
 			}
 		}()
-		pass(time.Second)
+		elapse(time.Second)
 		if held := sent.Load() * size; held > window+1<<19 || held < window/2 {
 			w.t.Errorf("%d bytes were sent to a service that takes none, with a window of %d", held, window)
 		}

@@ -43,7 +43,7 @@ func TestDialInFlightNoticesAHeal(t *testing.T) {
 			withUnlinkedPair(t, plain, func(t *testing.T, network *transporttest.Network, a *transport.Kernel) {
 				network.Cut("a", "b")
 				a.DialNow("b")
-				pass(outage)
+				elapse(outage)
 				network.Heal("a", "b")
 				if _, err := a.Ping(t.Context(), "b"); err != nil {
 					t.Error(err)
@@ -66,7 +66,7 @@ func (n slowDialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	n.open.Add(1)
-	pass(time.Until(n.ready))
+	elapse(time.Until(n.ready))
 	return slowDialerConn{c, n.open}, nil
 }
 

@@ -50,7 +50,7 @@ func TestLinkEventsAlternate(t *testing.T) {
 		if err := <-end; err != nil {
 			w.t.Errorf("the call that the old connection was kept for: %v", err)
 		}
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		for _, at := range [][2]string{{"a", "b"}, {"b", "a"}} {
 			if got := w.told(at[0], at[1]); got != "+-+" {
 				w.t.Errorf("%s was told %s in the end, want +-+", at[0], got)
@@ -78,7 +78,7 @@ func TestLinksThatFlapDoNotFillTheMemory(t *testing.T) {
 		for range flaps {
 			w.connect(b, "a")
 			b.Drop("a", true)
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 		}
 		w.connect(b, "a")
 		close(open)

@@ -36,7 +36,7 @@ func callAsync(ctx context.Context, k *transport.Kernel, name, text string) <-ch
 		_, err := k.Call(ctx, "b", name, body(text))
 		result <- err
 	}()
-	pass(time.Microsecond)
+	elapse(time.Microsecond)
 	return result
 }
 

@@ -20,7 +20,7 @@ func TestSilenceAfterGoAway(t *testing.T) {
 			w.net.Set(way[0], way[1], transporttest.Faults{DelayMin: 10 * time.Millisecond, DelayMax: 10 * time.Millisecond})
 		}
 		go b.Close()
-		pass(15 * time.Millisecond)
+		elapse(15 * time.Millisecond)
 		w.net.Cut("a", "b") // b's GOAWAY has arrived, and a's answer is lost
 		w.net.Kill("b")
 		settle()
@@ -58,15 +58,15 @@ func TestCloseWithAHungPeer(t *testing.T) {
 		}, func(a *transport.Kernel) { a.Close() }, 2 * drain},
 		{"close while a link ends", func(_ *world, a, _ *transport.Kernel) {
 			a.Drop("b", false)
-			pass(time.Second)
+			elapse(time.Second)
 		}, func(a *transport.Kernel) { a.Close() }, 2*drain - time.Second},
 		{"abort while a link ends", func(_ *world, a, _ *transport.Kernel) {
 			a.Drop("b", false)
-			pass(time.Second)
+			elapse(time.Second)
 		}, (*transport.Kernel).Abort, 0},
 		{"abort while it closes", func(_ *world, a, _ *transport.Kernel) {
 			go a.Close()
-			pass(time.Second)
+			elapse(time.Second)
 		}, (*transport.Kernel).Abort, 0},
 	}
 	for _, tt := range tests {
@@ -109,7 +109,7 @@ func TestDropWaitsForBufferedReplies(t *testing.T) {
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20, MSS: 1400})
 		for range 2 { // the second write blocks on the full socket
 			a.Cast(w.t.Context(), "b", "hole", transport.Message{Body: make([]byte, 60_000)})
-			pass(time.Millisecond)
+			elapse(time.Millisecond)
 		}
 		ctx, cancel := contextFor(w, time.Minute)
 		defer cancel()
@@ -117,10 +117,10 @@ func TestDropWaitsForBufferedReplies(t *testing.T) {
 		go func() { _, err := a.Call(ctx, "b", "prompt", body("x")); end <- err }()
 		synctest.Wait() // so that the call is batched with the next cast, which blocks b's reader
 		a.Cast(ctx, "b", "gate", body("x"))
-		pass(10 * time.Millisecond)
+		elapse(10 * time.Millisecond)
 		go b.Drop("a", false) // b sends GOAWAY before it reads the call and the cast
 		<-g.reached
-		pass(7 * time.Second)
+		elapse(7 * time.Second)
 		close(g.open)
 		if err := <-end; err != nil {
 			w.t.Errorf("the call that was answered ended with %v", err)

@@ -19,7 +19,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	if r.left == 0 {
 		return 0, io.EOF
 	}
-	pass(time.Second)
+	elapse(time.Second)
 	r.left--
 	p[0] = 'x'
 	return 1, nil
@@ -79,14 +79,14 @@ func TestLinkWithOpenWorkIsNotIdle(t *testing.T) {
 				a, b := w.start("a", func(c *transport.Config) { c.IdleTimeout = 3 * time.Second }), w.start("b", nil)
 				w.connect(a, "b")
 				end := tt.begin(w, a, b)
-				pass(19 * time.Second)
+				elapse(19 * time.Second)
 				if len(w.seen("a", transport.LinkDown)) > 0 {
 					w.t.Error("closed while in use")
 				}
 				if end != nil {
 					end()
 				}
-				pass(10 * time.Second)
+				elapse(10 * time.Second)
 				if len(w.seen("a", transport.LinkDown)) == 0 {
 					w.t.Error("still open although it is idle")
 				}
@@ -96,7 +96,7 @@ func TestLinkWithOpenWorkIsNotIdle(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", func(c *transport.Config) { c.IdleTimeout = 3 * time.Second }), w.start("b", nil)
 		w.connect(b, "a")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if p, _ := a.Peer("b"); !p.Connected {
 			w.t.Error("a link that the other node dialed was closed")
 		}
@@ -124,7 +124,7 @@ func TestDropWaitsForStreams(t *testing.T) {
 			go func() { request, _ = io.ReadAll(box.got[0].Stream) }()
 			settle()
 			w.nodes[dropper].Drop(map[string]string{"a": "b", "b": "a"}[dropper], false)
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			settle()
 			if len(request) != size+2 || len(answer) != size+2 {
 				w.t.Errorf("%s drops: %d and %d bytes of %d arrived", dropper, len(request), len(answer), size+2)
@@ -157,12 +157,12 @@ func TestCanceledCallsKeepTheOpenCallCount(t *testing.T) {
 		end := make(chan error, 1)
 		go func() { _, err := b.Call(ctx, "a", "box", body("x")); end <- err }()
 		settle()
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		box.calls()[5].Reply(nil)
 		if err := <-end; err != nil {
 			w.t.Errorf("a call in flight ended with %v", err)
 		}
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		if len(w.seen("a", transport.LinkDown)) == 0 {
 			w.t.Error("the link is still open although it is idle")
 		}
@@ -198,15 +198,15 @@ func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 				w.connect(a, "b")
 				record(w, b, "box", -1)
 				a.Cast(w.t.Context(), "b", "box", body("x"))
-				pass(time.Minute)
+				elapse(time.Minute)
 				before, _ := a.Peer("b")
-				pass(time.Hour)
+				elapse(time.Hour)
 				if after, _ := a.Peer("b"); after.BytesIn != before.BytesIn || after.BytesOut != before.BytesOut {
 					w.t.Errorf("%d bytes were exchanged in an idle hour", after.BytesIn+after.BytesOut-before.BytesIn-before.BytesOut)
 				}
 				w.net.Cut("a", "b")
 				tt.use(w, a)
-				pass(20 * time.Second)
+				elapse(20 * time.Second)
 				if downs := len(w.seen("a", transport.LinkDown)); downs > 0 != tt.down {
 					w.t.Errorf("the link to the silent node went down %d times", downs)
 				}
@@ -222,7 +222,7 @@ func TestLateReplyAfterIdleIsDiscarded(t *testing.T) {
 		if _, err := a.Call(w.t.Context(), "b", "box", body("first")); !errors.Is(err, transport.ErrTimeout) {
 			w.t.Fatal(err)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		got := make(chan string, 1)
 		go func() {
 			answer, err := a.Call(w.t.Context(), "b", "box", body("second"))
@@ -273,7 +273,7 @@ func TestIdleLinksHaveOneGoroutine(t *testing.T) {
 		quiet := func(c *transport.Config) { c.QuietIdle = true }
 		a, b := w.start("a", quiet), w.start("b", quiet)
 		w.connect(a, "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		idle := goroutines()
 		record(w, a, "box", -1)
 		record(w, b, "box", -1)
@@ -285,7 +285,7 @@ func TestIdleLinksHaveOneGoroutine(t *testing.T) {
 		if used := goroutines(); used != idle+2 {
 			w.t.Errorf("%d goroutines while the link is used, and %d before", used, idle)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		if rests := goroutines(); rests != idle {
 			w.t.Errorf("%d goroutines when the link is idle again, and %d before", rests, idle)
 		}

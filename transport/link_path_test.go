@@ -158,7 +158,7 @@ func TestTransfersFillALongPath(t *testing.T) {
 			distant(t, rtt, bandwidth, small, func(w *world, a, _ *transport.Kernel, s *sink) {
 				s.reply = make([]byte, tt.reply)
 				defer w.run(tt.transfer, a, s)()
-				pass(10 * rtt)
+				elapse(10 * rtt)
 				_, rate := w.callFor(40*rtt, a, s) // long enough that one large body barely changes the rate
 				if rate < tt.want*bandwidth {
 					w.t.Errorf("the transfer uses %.2f of the bandwidth, want at least %.2f", rate/bandwidth, tt.want)
@@ -195,7 +195,7 @@ func TestTransfersAddBoundedDelay(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			distant(t, tt.rtt, tt.bandwidth, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
 				go func() {
-					pass(tt.rtt * 3 / 4) // the first call has arrived
+					elapse(tt.rtt * 3 / 4) // the first call has arrived
 					w.run(tt.transfer, a, s)
 				}()
 				slowest, rate := w.callFor(tt.d, a, s)
@@ -300,7 +300,7 @@ func TestCallsRecoverOnceTheQueueOfACollapsedPathHasDrained(t *testing.T) {
 					drain := time.Duration(factor) * rtt * 3 / 2
 					ctx, cancel := contextFor(w, time.Minute)
 					defer cancel()
-					pass(drain / 2)
+					elapse(drain / 2)
 					began := time.Now()
 					for range 2 { // the second call would wait behind a refilled queue
 						if _, err := a.Call(ctx, "b", "echo", body("small")); err != nil {
@@ -326,7 +326,7 @@ func TestTransferResumesAtFullSpeedAfterAPause(t *testing.T) {
 		defer w.run(upload, a, s)()
 		w.callFor(time.Second, a, s)
 		w.net.Freeze("b")
-		pass(time.Second)
+		elapse(time.Second)
 		w.net.Thaw("b")
 		if _, rate := w.callFor(6*rtt, a, s); rate < 0.6*bandwidth {
 			w.t.Errorf("the transfer uses %.2f of the bandwidth", rate/bandwidth)
@@ -339,7 +339,7 @@ func TestTransfersTakeTurns(t *testing.T) {
 	const rtt = 20 * time.Millisecond
 	distant(t, rtt, 12_500_000, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
 		defer w.run(upload, a, s)()
-		pass(10 * rtt)
+		elapse(10 * rtt)
 		start := time.Now()
 		if _, err := a.Call(w.t.Context(), "b", "sink", transport.Message{Body: make([]byte, 250_000)}); err != nil || time.Since(start) > 5*rtt {
 			w.t.Errorf("a request of one round trip's bytes took %v: %v", time.Since(start), err)
@@ -389,7 +389,7 @@ func TestGrowthIsBoundedWhenReadersStall(t *testing.T) {
 						w.run(upload, a, nil)
 					}
 				}
-				pass(2 * time.Second)
+				elapse(2 * time.Second)
 				unread := -tt.peers * tt.streams * int(s.first)
 				for _, p := range b.Peers() {
 					unread += int(p.BytesIn)
@@ -422,10 +422,10 @@ func TestPausedReadersLeaveAWindowForOthers(t *testing.T) {
 			}
 			defer got.Stream.Close()
 			io.CopyN(io.Discard, got.Stream, 6<<20)
-			pass(time.Second)
+			elapse(time.Second)
 		}
 		defer w.run(download, a, s)()
-		pass(10 * rtt)
+		elapse(10 * rtt)
 		if _, rate := w.callFor(10*rtt, a, s); rate < bandwidth/2 {
 			w.t.Errorf("the transfer uses %.2f of the bandwidth", rate/bandwidth)
 		}
@@ -444,7 +444,7 @@ func TestStreamWindowShrinksForASlowReader(t *testing.T) {
 		}
 		for range 1000 {
 			io.CopyN(io.Discard, got.Stream, 16<<10)
-			pass(20 * time.Millisecond)
+			elapse(20 * time.Millisecond)
 		}
 		if a.Growth() != 0 {
 			w.t.Errorf("the window of a slow reader exceeds the initial one by %d bytes", a.Growth())
@@ -464,11 +464,11 @@ func TestIdleLinkReturnsItsGrowth(t *testing.T) {
 					stop := w.run(f, a, s)
 					grown := 0
 					for range 8 {
-						pass(100 * time.Millisecond)
+						elapse(100 * time.Millisecond)
 						grown = max(grown, a.Growth()+b.Growth())
 					}
 					stop()
-					pass(20 * time.Second)
+					elapse(20 * time.Second)
 					if left := a.Growth() + b.Growth(); grown < 512<<10 || left != 0 {
 						w.t.Errorf("the windows grew by %d bytes, and by %d when idle", grown, left)
 					}
@@ -512,9 +512,9 @@ func TestGrownWindowHoldsRequestsForAFullService(t *testing.T) {
 				sent.Add(int64(len(m.Body)))
 			}
 		}()
-		pass(time.Second)
+		elapse(time.Second)
 		v.full.Store(true)
-		pass(time.Second)
+		elapse(time.Second)
 		if held := sent.Load() - v.bytes.Load(); held < windowMax*3/4 || held > windowMax+10_000 {
 			w.t.Errorf("%d bytes wait for the service, want about %d", held, windowMax)
 		}
@@ -535,7 +535,7 @@ func TestExplicitWindowDoesNotGrow(t *testing.T) {
 	fixed := func(c *transport.Config) { c.Window = 256 << 10 }
 	distant(t, 80*time.Millisecond, 12_500_000, fixed, func(w *world, a, b *transport.Kernel, s *sink) {
 		defer w.run(casts, a, s)()
-		if pass(time.Second); b.Growth() != 0 || s.bytes.Load() == 0 {
+		if elapse(time.Second); b.Growth() != 0 || s.bytes.Load() == 0 {
 			w.t.Errorf("the window grew by %d bytes after %d", b.Growth(), s.bytes.Load())
 		}
 	})
@@ -569,7 +569,7 @@ func TestWindowsUnderFaults(t *testing.T) {
 				})
 			}
 			wait.Wait()
-			pass(20 * time.Second)
+			elapse(20 * time.Second)
 			for _, e := range append(w.seen("a", transport.LinkDown), w.seen("b", transport.LinkDown)...) {
 				if strings.Contains(e.Err.Error(), "protocol violation") {
 					w.t.Errorf("seed %d: %v", seed, e.Err)

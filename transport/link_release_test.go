@@ -86,7 +86,7 @@ func TestReleaseEndsNoWork(t *testing.T) {
 		"monitor": func(w *world, from, to *transport.Kernel) {
 			record(w, to, "box", -1)
 			defer from.Monitor(to.ID(), "box", func(err error) { w.t.Errorf("the monitor got %v", err) })()
-			pass(time.Minute)
+			elapse(time.Minute)
 		},
 	}
 	for name, work := range works {
@@ -104,7 +104,7 @@ func TestReleaseEndsNoWork(t *testing.T) {
 						}
 					})
 					work(w, a, b)
-					pass(2 * time.Second)
+					elapse(2 * time.Second)
 					if n, downs := dialed.open.Load(), w.seen("b", transport.LinkDown); n != 0 || len(downs) != 1 {
 						w.t.Errorf("%d connections are open after the work, and b saw %d end", n, len(downs))
 					}
@@ -122,7 +122,7 @@ func readStream(w *world, from, to *transport.Kernel, stream io.Reader, delay ti
 		w.t.Fatal(err)
 	}
 	defer got.Stream.Close()
-	pass(delay)
+	elapse(delay)
 	if all, err := io.ReadAll(got.Stream); len(all) != 60 || err != nil {
 		w.t.Errorf("the stream ended after %d bytes of 60: %v", len(all), err)
 	}
@@ -141,9 +141,9 @@ func TestRequestsStayInOrderAcrossReleases(t *testing.T) {
 			load.Go(func() { castsUntil(w, end, from, to.ID(), box) })
 		}
 		for i := 0; time.Now().Before(end); i++ {
-			pass(time.Duration(i%20) * 13 * time.Millisecond) // also during a dial
+			elapse(time.Duration(i%20) * 13 * time.Millisecond) // also during a dial
 			a.Release("b")
-			pass(time.Duration(i%7) * 5 * time.Millisecond)
+			elapse(time.Duration(i%7) * 5 * time.Millisecond)
 			b.Release("a")
 		}
 		load.Wait()
@@ -158,7 +158,7 @@ func TestIdleTimeoutEndsNoWorkThatCrossesIt(t *testing.T) {
 			a, b := w.start("a", func(c *transport.Config) { c.IdleTimeout = 4 * time.Second }), w.start("b", nil)
 			a.Register("slow", slowEcho{delay: time.Minute})
 			w.connect(a, "b")
-			pass(3*time.Second + time.Duration(i)*150*time.Millisecond)
+			elapse(3*time.Second + time.Duration(i)*150*time.Millisecond)
 			if i%2 == 0 {
 				defer b.Monitor("a", "slow", func(err error) { w.t.Errorf("the monitor got %v", err) })()
 			}
@@ -178,7 +178,7 @@ func TestReleaseWaitsForASlowBacklog(t *testing.T) {
 			}
 		}
 		a.Release("b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := len(box.bodies()); got != 30 {
 			w.t.Errorf("%d of 30 casts arrived", got)
 		}
@@ -212,11 +212,11 @@ func TestReleaseStopsRedialing(t *testing.T) {
 		if err := a.Keep("b", "b:1"); err != nil {
 			w.t.Fatal(err)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		a.Release("b")
 		a.Release("unknown")
 		failed := len(w.seen("a", transport.DialFailed))
-		pass(time.Minute)
+		elapse(time.Minute)
 		if _, known := a.Peer("b"); known || len(w.seen("a", transport.DialFailed)) != failed {
 			w.t.Error("a still knows or dials b")
 		}
@@ -251,7 +251,7 @@ func TestForgottenConnectionIsReplacedDirectly(t *testing.T) {
 				wantVia(w, a, "b", "")
 
 				// A path that loses every connection is no better than a broken one.
-				pass(5 * time.Second)
+				elapse(5 * time.Second)
 				firewall.flushes.Add(1)
 				recovers(w, a, "b", 4*time.Second)
 				wantVia(w, a, "b", strings.Join(relays, ""))

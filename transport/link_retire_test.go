@@ -51,11 +51,11 @@ func TestOpenWorkStaysOnARetiredLink(t *testing.T) {
 					})
 					box := record(w, to, "box", -1)
 					load.Go(func() {
-						pass(9 * time.Second)
+						elapse(9 * time.Second)
 						castsUntil(w, time.Now().Add(2*time.Second), from, to.ID(), box)
 					})
 				}
-				pass(11 * time.Second)
+				elapse(11 * time.Second)
 				wantVia(w, a, "b", "")
 				wantVia(w, b, "a", "")
 				load.Wait()
@@ -67,7 +67,7 @@ func TestOpenWorkStaysOnARetiredLink(t *testing.T) {
 					w.t.Errorf("got %d links, %d relayed; want one to each relay and two to b", s.Links, s.Relayed)
 				}
 				got.Stream.Close()
-				pass(2 * time.Second)
+				elapse(2 * time.Second)
 				wantRelaying(w, 0)
 				stop()
 				for _, id := range []string{"a", "b"} {
@@ -104,7 +104,7 @@ func TestEndOfARetiredLinkAffectsOnlyItsWork(t *testing.T) {
 					down <- err
 				}()
 				w.net.Heal("a", "b")
-				pass(11 * time.Second)
+				elapse(11 * time.Second)
 				wantVia(w, a, "b", "")
 				ups := a.Stats().LinksUp
 				tt.end(w)
@@ -134,17 +134,17 @@ func TestRetiredLinkDeliversItsBacklogFirst(t *testing.T) {
 		w.net.Heal("a", "b")
 		w.route("c", "b", 2*time.Millisecond, 200_000)
 		box := record(w, b, "box", -1)
-		pass(9500 * time.Millisecond)
+		elapse(9500 * time.Millisecond)
 		const n = 80
 		for i := range n {
 			if i == n-10 {
-				pass(time.Second)
+				elapse(time.Second)
 			}
 			if err := a.Cast(w.t.Context(), "b", "box", transport.Message{Body: append(make([]byte, 10_000), byte(i))}); err != nil {
 				w.t.Fatal(err)
 			}
 		}
-		pass(6 * time.Second)
+		elapse(6 * time.Second)
 		wantVia(w, a, "b", "")
 		got := box.bodies()
 		for i := range n {

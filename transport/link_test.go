@@ -70,7 +70,7 @@ func TestGivesUpAfterMaxRetries(t *testing.T) {
 				w.t.Fatal(err)
 			}
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		if n := len(w.seen("a", transport.DialFailed)); n != 3 {
 			w.t.Errorf("%d attempts, want 3", n)
 		}
@@ -99,7 +99,7 @@ func TestReconnectsWithBackoff(t *testing.T) {
 			c.Admit = func(transport.Peer) error { return &transport.StatusError{Code: "later", Text: "not now"} }
 		})
 		a.Keep("b", "b:1")
-		pass(time.Minute)
+		elapse(time.Minute)
 		failed := w.seen("a", transport.DialFailed)
 		if n := len(failed); n < 12 || n > 35 {
 			w.t.Errorf("%d attempts in a minute", n)
@@ -125,7 +125,7 @@ func TestDialNowSkipsTheBackoff(t *testing.T) {
 		})
 		a.Keep("b", "b:1")
 		for range 1000 {
-			pass(time.Millisecond)
+			elapse(time.Millisecond)
 			a.DialNow("b")
 		}
 		p, _ := a.Peer("b") // the last DialNow may cause one more attempt, after the second
@@ -143,9 +143,9 @@ func TestDialNowRightAfterAFailedAttempt(t *testing.T) {
 			c.Admit = func(transport.Peer) error { return &transport.StatusError{Code: "later", Text: "not now"} }
 		})
 		a.Keep("b", "b:1")
-		pass(time.Millisecond)
+		elapse(time.Millisecond)
 		a.DialNow("b")
-		pass(10 * time.Millisecond)
+		elapse(10 * time.Millisecond)
 		if p, _ := a.Peer("b"); p.Attempts != 2 {
 			w.t.Errorf("got %d attempts, want a second one after Backoff.Min/20", p.Attempts)
 		}
@@ -163,29 +163,29 @@ func TestIdleLinksClose(t *testing.T) {
 			if _, err := a.Call(w.t.Context(), "b", "echo", body("x")); err != nil {
 				w.t.Fatal(err)
 			}
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 			if p, _ := a.Peer("b"); !p.Connected {
 				w.t.Error("closed before it was idle for long enough")
 			}
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			if p, _ := a.Peer("b"); p.Connected {
 				w.t.Error("an idle link is open")
 			}
 		}
 		box := record(w, b, "box", -1)
 		go a.Call(w.t.Context(), "b", "box", body("waits"))
-		pass(4500 * time.Millisecond)
+		elapse(4500 * time.Millisecond)
 		if p, _ := a.Peer("b"); !p.Connected {
 			w.t.Error("closed while a call waits")
 		}
 		box.calls()[0].Reply(nil)
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		downs := w.seen("b", transport.LinkDown)
 		if len(downs) != 4 || downs[0].Reason != "closed" {
 			w.t.Errorf("the other side saw %+v", downs)
 		}
 		a.Keep("b", "")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if p, _ := a.Peer("b"); !p.Connected || len(w.seen("b", transport.LinkDown)) != 4 {
 			w.t.Error("a kept link was closed")
 		}
@@ -196,7 +196,7 @@ func TestIdleLinksClose(t *testing.T) {
 func TestSilentNodesAreNoticed(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		record(w, b, "box", -1)
-		pass(time.Hour)
+		elapse(time.Hour)
 		if n := len(w.seen("a", transport.LinkDown)); n > 0 {
 			w.t.Fatalf("%d links broke in an idle hour", n)
 		}
@@ -264,7 +264,7 @@ func TestKeptNodesAreDialedAtTheGivenAddress(t *testing.T) {
 		}
 		b.Abort()
 		w.start("b", func(c *transport.Config) { c.Network, c.Addr = w.net.Host("service"), "service:1" })
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		if p, _ := a.Peer("b"); !p.Connected {
 			w.t.Errorf("the node moved, and is not found: %+v", p)
 		}
@@ -309,7 +309,7 @@ func TestBreakReportsUnconfirmedCasts(t *testing.T) {
 			a.Cast(w.t.Context(), "b", "box", body("lost"))
 			a.Cast(w.t.Context(), "b", "other", body("lost"))
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		lost := map[string]uint64{}
 		for _, e := range w.seen("a", transport.Unconfirmed) {
 			lost[e.Server] += e.Count
@@ -334,10 +334,10 @@ func TestBreakFailsWorkInFlight(t *testing.T) {
 		w.net.Change("a", "b", func(f *transporttest.Faults) { f.Rate = 1 << 20 })
 		go func() { _, err := a.Call(w.t.Context(), "b", "box", transport.Message{Stream: source}); results <- err }()
 		go func() { _, err := a.Call(w.t.Context(), "b", "box", long); results <- err }()
-		pass(time.Second)
+		elapse(time.Second)
 		w.net.Cut("a", "b")
 		go func() { _, err := a.Ping(w.t.Context(), "b"); results <- err }()
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		w.net.Heal("a", "b")
 		w.net.Reset("a", "b")
 		start := time.Now()

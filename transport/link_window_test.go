@@ -25,7 +25,7 @@ func TestUrgentRequestsPassAFullWindow(t *testing.T) {
 					for a.Cast(flood, "b", "stuck", m) == nil {
 					}
 				}()
-				pass(time.Second)
+				elapse(time.Second)
 
 				probe := transport.Message{Body: make([]byte, probeSize), Urgent: true}
 				for i := range probes {
@@ -35,7 +35,7 @@ func TestUrgentRequestsPassAFullWindow(t *testing.T) {
 					if err != nil {
 						w.t.Fatalf("urgent cast %d: %v", i, err)
 					}
-					pass(10 * time.Millisecond)
+					elapse(10 * time.Millisecond)
 				}
 				if got := len(detector.bodies()); got != probes {
 					w.t.Errorf("%d urgent casts arrived, want %d", got, probes)

@@ -20,7 +20,7 @@ func TestLossReportsAccountForUrgentCasts(t *testing.T) {
 		w.net.Set("a", "b", transporttest.Faults{Rate: 64 << 10, MSS: 1400})
 		for range 2 { // the second write blocks on the full socket
 			a.Cast(w.t.Context(), "b", "normal", transport.Message{Body: make([]byte, 60_000)})
-			pass(time.Millisecond)
+			elapse(time.Millisecond)
 		}
 		for range 128 { // so these form one batch, with the urgent casts first
 			a.Cast(w.t.Context(), "b", "normal", transport.Message{Body: make([]byte, 500)})
@@ -29,7 +29,7 @@ func TestLossReportsAccountForUrgentCasts(t *testing.T) {
 		for len(urgent.bodies()) < 128 {
 		}
 		w.net.Cut("a", "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if lost, told := 130-len(normal.bodies()), reported(w, "a", "normal"); uint64(lost) > told {
 			w.t.Errorf("%d casts to normal are lost, and %d were reported; %d to urgent, of which none is lost", lost, told, reported(w, "a", "urgent"))
 		}
@@ -46,14 +46,14 @@ func TestHalfALongCastIsReported(t *testing.T) {
 		wait.Go(func() {
 			err = a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 200<<10)})
 		})
-		pass(time.Millisecond)
+		elapse(time.Millisecond)
 		for range 64 { // so that an ACK comes
 			a.Cast(w.t.Context(), "b", "other", body("x"))
 		}
 		for len(other.bodies()) < 64 {
 		}
 		w.net.Cut("a", "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		wait.Wait()
 		if len(box.bodies()) == 0 && err == nil && reported(w, "a", "box") == 0 {
 			w.t.Error("the large cast was lost without an error or an event")
@@ -84,12 +84,12 @@ func TestRequeuedCastTriggersARedial(t *testing.T) {
 		w.net.Refuse("b")
 		a.Know("b", "b:1")
 		a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 1<<20)})
-		pass(time.Second)
+		elapse(time.Second)
 		w.net.Allow("b")
 		a.DialNow("b")
-		pass(500 * time.Millisecond)
+		elapse(500 * time.Millisecond)
 		w.net.Reset("a", "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if n := a.Stats().QueuedCasts; n > 0 {
 			p, _ := a.Peer("b")
 			w.t.Errorf("a minute after the break %d casts are queued, and the node is not dialed: %+v", n, p)
@@ -114,15 +114,15 @@ func TestQueuedLongMultiCastComesOnce(t *testing.T) {
 		w.net.Refuse("b")
 		a.Know("b", "b:1")
 		a.CastMulti(w.t.Context(), "b", names, transport.Message{Body: make([]byte, 400<<10)})
-		pass(time.Second)
+		elapse(time.Second)
 		w.net.Allow("b")
 		a.DialNow("b")
-		pass(600 * time.Millisecond)
+		elapse(600 * time.Millisecond)
 		w.net.Reset("a", "b")
-		pass(time.Second)
+		elapse(time.Second)
 		a.DialNow("b")
 		a.Cast(w.t.Context(), "b", "box3", body("x"))
-		pass(time.Minute)
+		elapse(time.Minute)
 		for i, box := range boxes {
 			long := 0
 			for _, b := range box.bodies() {
@@ -148,13 +148,13 @@ func TestDropReportsQueuedCasts(t *testing.T) {
 		for i := range n {
 			a.Cast(w.t.Context(), "b", "box", transport.Message{Body: append(make([]byte, 10_000), fmt.Sprint(i)...)})
 		}
-		pass(time.Second)
+		elapse(time.Second)
 		w.net.Allow("b")
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20})
 		a.DialNow("b")
-		pass(500 * time.Millisecond)
+		elapse(500 * time.Millisecond)
 		a.Drop("b", false)
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got, told, queued := len(box.bodies()), reported(w, "a", "box"), a.Stats().QueuedCasts; got+int(told) < n || queued > 0 {
 			w.t.Errorf("of %d casts %d arrived, %d were reported, %d are in the queue of a node that was dropped", n, got, told, queued)
 		}
@@ -195,7 +195,7 @@ func TestCallTimeoutCoversTheSending(t *testing.T) {
 			for range 40 {
 				go a.Call(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 60_000)})
 			}
-			pass(time.Millisecond)
+			elapse(time.Millisecond)
 			start := time.Now()
 			_, err := a.Call(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, size)})
 			if took := time.Since(start); took > a.CallTimeout()+100*time.Millisecond {
@@ -222,7 +222,7 @@ func TestQueueKeepsItsOrderAcrossARestart(t *testing.T) {
 				}
 				b := w.start("b", func(c *transport.Config) { c.Window = 512 << 10 })
 				record(w, b, "box", 0)
-				pass(6 * time.Second)
+				elapse(6 * time.Second)
 				w.net.Cut("a", "b") // so that a does not see the close
 				b.Abort()
 				settle()

@@ -29,7 +29,7 @@ func monitorEcho(w *world, from *transport.Kernel, node string) (check func(want
 func TestMonitorsOutlastTheirRelay(t *testing.T) {
 	for name, end := range map[string]func(w *world){
 		"former relay is killed": func(w *world) {
-			pass(12 * time.Second)
+			elapse(12 * time.Second)
 			w.net.Kill("c")
 			w.nodes["c"].Abort()
 		},
@@ -39,14 +39,14 @@ func TestMonitorsOutlastTheirRelay(t *testing.T) {
 			triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
 				detour(w, a)
 				ofA, ofB := monitorEcho(w, b, "a"), monitorEcho(w, a, "b")
-				pass(time.Second)
+				elapse(time.Second)
 				w.net.Heal("a", "b")
 				end(w)
-				pass(time.Minute)
+				elapse(time.Minute)
 				ofA(nil)
 				ofB(nil)
 				a.Drop("b", true)
-				pass(time.Second)
+				elapse(time.Second)
 				ofA(transport.ErrNodeDown)
 				ofB(transport.ErrNodeDown)
 			})
@@ -62,9 +62,9 @@ func TestMonitorsDoNotAccumulateLinks(t *testing.T) {
 			w.connect(a, "b")
 			defer monitorEcho(w, a, "b")(nil)
 			defer monitorEcho(w, b, "a")(nil)
-			pass(3 * time.Second)
+			elapse(3 * time.Second)
 			a.Release("b")
-			pass(time.Second)
+			elapse(time.Second)
 			if got := a.Stats().Links; got != 1 {
 				w.t.Errorf("got %d links, want 1", got)
 			}
@@ -82,10 +82,10 @@ func TestMovingMonitorReportsTheExactReason(t *testing.T) {
 			check := monitorEcho(w, a, "b")
 			w.net.Heal("a", "b")
 			w.net.Set("c", "a", transporttest.Faults{DelayMin: 300 * time.Millisecond})
-			pass(9500*time.Millisecond + time.Duration(step)*30*time.Millisecond)
+			elapse(9500*time.Millisecond + time.Duration(step)*30*time.Millisecond)
 			echo, _ := b.Lookup("echo")
 			ends[step%2](b, "echo", echo, transport.ErrCrashed)
-			pass(5 * time.Second)
+			elapse(5 * time.Second)
 			check(transport.ErrCrashed)
 			wantRelaying(w, 0)
 		})

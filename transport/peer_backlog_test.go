@@ -60,7 +60,7 @@ func TestSendersOfLongBodiesWaitForBusyService(t *testing.T) {
 					sent.Add(1)
 				}
 			}()
-			pass(time.Second)
+			elapse(time.Second)
 			if held := int(sent.Load()) * size; held > 2*window+2*size || held < window/2 {
 				w.t.Errorf("bodies of %d: %d bytes were sent to a service that takes none, with a window of %d", size, held, window)
 			}
@@ -102,7 +102,7 @@ func TestBreaksDoNotAddUpWindows(t *testing.T) {
 			settle()
 		}
 		slow.take(-1)
-		pass(time.Minute)
+		elapse(time.Minute)
 		got := len(slow.bodies())
 		if told := int(reported(w, "a", "slow")); got+told < sent || told == 0 {
 			w.t.Errorf("of %d casts %d arrived and %d were reported", sent, got, told)
@@ -186,14 +186,14 @@ func TestUrgentRequestsPassLongBodies(t *testing.T) {
 		box := record(w, b, "box", -1)
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20, MSS: 1400})
 		go a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 2<<20)})
-		pass(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		a.Cast(w.t.Context(), "b", "box", body("behind"))
 		a.Cast(w.t.Context(), "b", "box", transport.Message{Body: []byte("urgent"), Urgent: true})
-		pass(time.Second)
+		elapse(time.Second)
 		if got := box.bodies(); len(got) != 1 || got[0] != "urgent" {
 			w.t.Errorf("after a second %d messages arrived", len(got))
 		}
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if got := box.bodies(); len(got) != 3 || got[2] != "behind" {
 			w.t.Errorf("in the end %d messages arrived, or not in order", len(got))
 		}
@@ -259,7 +259,7 @@ func TestCanceledBackloggedCallsAreDiscarded(t *testing.T) {
 				go a.Call(ctx, "b", "box", transport.Message{Body: make([]byte, size), Urgent: urgent})
 				settle()
 			}
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			box.take(-1)
 			got := box.bodies()
 			if want := []string{"taken", "cast 0", "cast 4", "cast 8", "cast 12", "cast 16"}; !slices.Equal(got, want) {
@@ -279,9 +279,9 @@ func TestLongBodiesDoNotWaitForEachOther(t *testing.T) {
 		box := record(w, b, "box", -1)
 		for _, size := range []int{4 << 20, 600 << 10, 600 << 10} {
 			go a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, size)})
-			pass(10 * time.Millisecond)
+			elapse(10 * time.Millisecond)
 		}
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if n := len(box.bodies()); n != 3 {
 			w.t.Errorf("%d of 3 long casts arrived", n)
 		}
@@ -329,7 +329,7 @@ func TestStreamsOfCanceledCallsAreClosed(t *testing.T) {
 			go a.Call(ctx, "b", "full", transport.Message{Stream: s})
 			settle()
 		}
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		for i, s := range streams {
 			if !s.closed.Load() {
 				w.t.Errorf("stream %d is still open", i)
@@ -398,7 +398,7 @@ func TestCallCanceledDuringDeliver(t *testing.T) {
 			if settle(); broken {
 				w.net.Reset("a", "b")
 			}
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 			close(s.open)
 			if settle(); s.cancels.Load() != 1 {
 				w.t.Errorf("broken %v: the service was told %d times that the caller is gone", broken, s.cancels.Load())
@@ -442,7 +442,7 @@ func TestBackloggedCastsAreReportedOnClose(t *testing.T) {
 		settle()
 		closed := make(chan struct{})
 		go func() { b.Close(); close(closed) }()
-		pass(time.Minute)
+		elapse(time.Minute)
 		close(s.open)
 		<-closed
 		settle()
@@ -483,14 +483,14 @@ func TestCallCanceledDuringDeliverIsCountedOnce(t *testing.T) {
 		link := <-s.link
 		settle()
 		go link.Resume("latch")
-		pass(2 * time.Second) // the call times out
+		elapse(2 * time.Second) // the call times out
 		ctx, cancel = contextFor(w, time.Minute)
 		defer cancel()
 		end := make(chan error, 1)
 		go func() { _, err := a.Call(ctx, "b", "box", body("x")); end <- err }()
 		settle()
 		close(s.open)
-		pass(15 * time.Second)
+		elapse(15 * time.Second)
 		box.calls()[0].Reply(nil)
 		if err := <-end; err != nil || s.cancels.Load() != 1 {
 			w.t.Errorf("another call ended with %v; %d calls were canceled", err, s.cancels.Load())

@@ -56,7 +56,7 @@ func TestCallsDoNotHangAfterAnImmediateDisconnect(t *testing.T) {
 				w.hangUp("b")
 				w.start("b", nil).Register("echo", &echo{})
 			}()
-			pass(time.Millisecond)
+			elapse(time.Millisecond)
 			start := time.Now()
 			for range 3 {
 				_, err := a.Call(w.t.Context(), "b", "echo", body("x"))
@@ -83,7 +83,7 @@ func TestWaitingCallsRedialWithBackoff(t *testing.T) {
 		if n := len(w.seen("a", transport.DialFailed)); n < 12 || n > 35 {
 			w.t.Errorf("%d attempts in a minute", n)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		if n := len(w.seen("a", transport.DialFailed)); n > 36 {
 			w.t.Errorf("%d attempts: dialing continued after the call ended", n)
 		}
@@ -97,13 +97,13 @@ func TestFailedCallsDoNotCountTowardMaxRetries(t *testing.T) {
 		a.Know("b", "b:1")
 		for range 10 {
 			a.Call(w.t.Context(), "b", "echo", body("x"))
-			pass(time.Second)
+			elapse(time.Second)
 		}
 		if n := len(w.seen("a", transport.GaveUp)); n > 0 {
 			w.t.Errorf("%d GaveUp events from calls that do not wait, want none", n)
 		}
 		a.Keep("b", "")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if n := len(w.seen("a", transport.DialFailed)); n != 13 || len(w.seen("a", transport.GaveUp)) != 1 {
 			w.t.Errorf("%d attempts, want 10 of calls and 3 to keep the node", n)
 		}
@@ -156,9 +156,9 @@ func TestDropEndsADial(t *testing.T) {
 				w.net.Set(way[0], way[1], transporttest.Faults{DelayMin: 50 * time.Millisecond, DelayMax: 50 * time.Millisecond})
 			}
 			a.Keep("b", "b:1")
-			pass(after * time.Millisecond)
+			elapse(after * time.Millisecond)
 			a.Drop("b", true)
-			pass(time.Second)
+			elapse(time.Second)
 			if p, ok := a.Peer("b"); ok {
 				w.t.Errorf("dropped after %d ms, and then: %+v", after, p)
 			}
@@ -168,7 +168,7 @@ func TestDropEndsADial(t *testing.T) {
 			if a.Keep("b", "b:1") != nil {
 				w.t.Fatal("not kept")
 			}
-			pass(time.Second)
+			elapse(time.Second)
 			if p, _ := a.Peer("b"); !p.Connected {
 				w.t.Errorf("dropped after %d ms, kept again, and then: %+v", after, p)
 			}
@@ -184,7 +184,7 @@ func TestDialedAddressIsKept(t *testing.T) {
 		a.Keep("b", "b:1")
 		settle()
 		w.net.Reset("a", "b")
-		pass(time.Second)
+		elapse(time.Second)
 		if p, _ := a.Peer("b"); !p.Connected || p.Addr != "b:1" {
 			w.t.Errorf("after a break: %+v", p)
 		}
@@ -279,7 +279,7 @@ func TestConnectDoesNotWaitForADialOfTheFormerAddress(t *testing.T) {
 			_, err := a.Call(w.t.Context(), "b", "echo", body("x"))
 			called <- err
 		}()
-		pass(time.Second)
+		elapse(time.Second)
 		if len(called) > 0 {
 			t.Fatalf("the dial of the former address has ended: %v", <-called)
 		}
@@ -310,7 +310,7 @@ func TestCanceledConnectBreaksNoAcceptedConnection(t *testing.T) {
 			if took := time.Since(start); took > patience {
 				w.t.Errorf("Connect took %v, want at most %v", took, patience)
 			}
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			if err != nil {
 				accepted += len(w.seen("b", transport.LinkUp))
 			}

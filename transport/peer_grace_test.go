@@ -110,7 +110,7 @@ func TestEarlierFailedDialLosesNoCastsToARestartedNode(t *testing.T) {
 				}
 				a.DialNow("b")
 				castMany(w, a, before)
-				pass(time.Minute)
+				elapse(time.Minute)
 
 				box := record(w, w.start("b", nil), "box", -1)
 				castMany(w, a, after)
@@ -152,7 +152,7 @@ func TestQueuedCastsFollowFind(t *testing.T) {
 				a := w.start("a", func(c *transport.Config) { c.Find = func(string) string { return addr.Load().(string) } })
 				box := record(w, w.start("b", nil), "box", -1)
 				castMany(w, a, 3)
-				pass(time.Minute)
+				elapse(time.Minute)
 
 				addr.Store(next)
 				want := 3
@@ -160,7 +160,7 @@ func TestQueuedCastsFollowFind(t *testing.T) {
 					a.Release("b")
 					want = 0
 				}
-				pass(time.Minute)
+				elapse(time.Minute)
 				if got, dropped := len(box.bodies()), int(reported(w, "a", "box")); got != want || dropped != 3-want {
 					w.t.Errorf("%d casts arrived and %d were dropped, want %d of 3 to arrive", got, dropped, want)
 				}
@@ -188,7 +188,7 @@ func TestRelayedLinkReturnsToTheNewAddressOfANode(t *testing.T) {
 		}
 
 		addr.Store("b:1")
-		pass(time.Minute)
+		elapse(time.Minute)
 		if p, _ := a.Peer("b"); !p.Connected || p.Via != "" || p.Addr != "b:1" {
 			w.t.Errorf("a minute after the move: %+v", p)
 		}
@@ -223,7 +223,7 @@ func TestBacklogOfCastsDelaysOnlyCasts(t *testing.T) {
 						w.t.Fatal(err)
 					}
 				}
-				pass(time.Minute)
+				elapse(time.Minute)
 				log.want(w.t, 1, `a server is full, and delays the casts of its senders" node=a server=box`)
 			})
 		})
@@ -286,13 +286,13 @@ func TestSustainedBacklogOfCallsDoesNotStarveCasts(t *testing.T) {
 				}
 				load.Go(func() {
 					for ctx.Err() == nil {
-						pass(50 * time.Millisecond)
+						elapse(50 * time.Millisecond)
 						slow.answerOne()
 					}
 				})
 
 				for sent := 1; sent <= 3; sent++ {
-					pass(time.Second)
+					elapse(time.Second)
 					err := a.Cast(ctx, "b", "box", transport.Message{Body: make([]byte, tt.cast)})
 					if err != nil || len(box.bodies()) != sent {
 						w.t.Fatalf("cast %d did not arrive: %v", sent, err)
@@ -355,7 +355,7 @@ func TestLinkWithABlockedSenderIsNotIdle(t *testing.T) {
 				w.t.Fatal(err)
 			}
 		}
-		pass(2 * time.Minute)
+		elapse(2 * time.Minute)
 		if got, s := len(box.bodies()), a.Stats(); got != casts || s.Links != 0 {
 			w.t.Errorf("%d of %d casts arrived, and %d links remain; dropped: %v", got, casts, s.Links, s.Dropped)
 		}
@@ -374,7 +374,7 @@ func TestLostCastsAreLoggedOncePerMinute(t *testing.T) {
 		for range 90 {
 			castMany(w, a, 1)
 			a.Cast(w.t.Context(), "b", "gossip", body("x"))
-			pass(time.Second)
+			elapse(time.Second)
 		}
 		sender.want(w.t, 2, `"outgoing casts were dropped" node=b event=dropped server=box reason=no-server`)
 

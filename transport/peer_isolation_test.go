@@ -92,18 +92,18 @@ func TestHungNodeIsBounded(t *testing.T) {
 				sent.Add(1)
 			}
 		}()
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		if s := sent.Load(); s*size > 1<<20 || s == 0 {
 			w.t.Errorf("%d casts were taken for a node that hangs", s)
 		}
 		<-done // the connection has timed out, and the remaining casts go to the queue
-		pass(time.Second)
+		elapse(time.Second)
 		s := a.Stats()
 		if s.QueuedCasts != most || s.Dropped["queue"]+s.Unconfirmed != n-most {
 			w.t.Errorf("%d casts are queued, %d were dropped and %d are unconfirmed, of %d", s.QueuedCasts, s.Dropped["queue"], s.Unconfirmed, n)
 		}
 		w.net.Thaw("b")
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		if got := len(box.bodies()); got < most || uint64(got) > most+s.Unconfirmed {
 			w.t.Errorf("%d casts arrived after the thaw, want %d plus at most %d unconfirmed", got, most, s.Unconfirmed)
 		}
@@ -122,7 +122,7 @@ func TestRemovedNodeComesBack(t *testing.T) {
 			settle()
 			a.Drop("b", false)
 			failed := len(w.seen("a", transport.DialFailed))
-			pass(time.Minute)
+			elapse(time.Minute)
 			if p, ok := a.Peer("b"); ok || len(w.seen("a", transport.DialFailed)) > failed {
 				w.t.Errorf("a removed node is known as %+v, or dialed", p)
 			}

@@ -55,7 +55,7 @@ func TestQueueDropsAndReportsTheOldest(t *testing.T) {
 				}
 				b := w.start("b", nil)
 				box := record(w, b, "box", -1)
-				pass(6 * time.Second)
+				elapse(6 * time.Second)
 				if got := box.bodies(); !slices.Equal(got, want) {
 					w.t.Errorf("%d casts arrived, want %d, or out of order", len(got), len(want))
 				}
@@ -88,10 +88,10 @@ func TestQueueSurvivesBreaks(t *testing.T) {
 		w.net.Change("a", "b", func(f *transporttest.Faults) { f.Rate = 1 << 20 })
 		box := record(w, b, "box", -1)
 		for range 4 {
-			pass(1500 * time.Millisecond)
+			elapse(1500 * time.Millisecond)
 			w.net.Reset("a", "b")
 		}
-		pass(20 * time.Second)
+		elapse(20 * time.Second)
 		got := box.bodies()
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
 			w.t.Error("casts arrived twice or out of order")
@@ -121,11 +121,11 @@ func TestQueueResumesInOrder(t *testing.T) {
 		}
 		b := w.start("b", func(c *transport.Config) { c.Window = 512 << 10 })
 		box := record(w, b, "box", 0)
-		pass(6 * time.Second)
+		elapse(6 * time.Second)
 		w.net.Reset("a", "b")
 		settle()
 		box.take(-1)
-		pass(time.Second)
+		elapse(time.Second)
 		got := box.bodies()
 		for i := range n {
 			if i >= len(got) || got[i] != fmt.Sprintf("%050000d", i) {
@@ -191,7 +191,7 @@ func TestCallsToAnAbsentNode(t *testing.T) {
 			_, err := a.Call(w.t.Context(), "b", "echo", m)
 			result <- err
 		}()
-		pass(time.Second) // much later, the backoff can outlast the call
+		elapse(time.Second) // much later, the backoff can outlast the call
 		b := w.start("b", nil)
 		b.Register("echo", &echo{})
 		if err := <-result; err != nil {
@@ -218,7 +218,7 @@ func TestConnectFromBothSides(t *testing.T) {
 			ra, rb := record(w, a, "box", -1), record(w, b, "box", -1)
 			var wait sync.WaitGroup
 			join := func(k *transport.Kernel, to string, after int) {
-				pass(time.Duration(after) * 100 * time.Microsecond)
+				elapse(time.Duration(after) * 100 * time.Microsecond)
 				if id, err := k.Connect(w.t.Context(), to+":1"); err != nil || id != to {
 					w.t.Errorf("after %d: Connect(%s) = %q, %v", i, to, id, err)
 				}
@@ -231,7 +231,7 @@ func TestConnectFromBothSides(t *testing.T) {
 			wait.Go(func() { join(a, "b", max(i-30, 0)) })
 			wait.Go(func() { join(b, "a", max(30-i, 0)) })
 			wait.Wait()
-			pass(10 * time.Second)
+			elapse(10 * time.Second)
 			if x, y := len(ra.bodies()), len(rb.bodies()); x != 10 || y != 10 {
 				w.t.Errorf("after %d: a got %d casts and b %d, want 10 each", i, x, y)
 			}
@@ -271,14 +271,14 @@ func TestNoQueueCastsStayBehindTheQueue(t *testing.T) {
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20})
 		box := record(w, b, "box", -1)
 		for p, _ := a.Peer("b"); !p.Connected; p, _ = a.Peer("b") {
-			pass(10 * time.Millisecond)
+			elapse(10 * time.Millisecond)
 		}
 		m := body("news")
 		m.NoQueue = true
 		if err := a.Cast(w.t.Context(), "b", "box", m); err != nil {
 			w.t.Errorf("the node is connected: %v", err)
 		}
-		pass(5 * time.Second)
+		elapse(5 * time.Second)
 		if got := box.bodies(); !slices.Equal(got, append(want, "news")) {
 			w.t.Errorf("%d casts arrived, want %d in order", len(got), len(want)+1)
 		}
@@ -316,7 +316,7 @@ func TestKnowWithoutAnAddressKeepsTheKnownOne(t *testing.T) {
 			t.Error(err)
 		}
 		box := record(w, w.start("b", nil), "box", -1)
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := box.bodies(); len(got) != 1 {
 			t.Errorf("%q arrived, want the queued cast", got)
 		}

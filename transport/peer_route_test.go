@@ -23,7 +23,7 @@ import (
 func callsUntil(w *world, load *sync.WaitGroup, end time.Time, from *transport.Kernel, to string) {
 	for i := range 4 {
 		load.Go(func() {
-			for pass(time.Duration(i) * 170 * time.Millisecond); time.Now().Before(end); {
+			for elapse(time.Duration(i) * 170 * time.Millisecond); time.Now().Before(end); {
 				ctx, cancel := contextFor(w, 10*time.Second)
 				_, err := from.Call(ctx, to, "slow", body(""))
 				if cancel(); err != nil {
@@ -74,7 +74,7 @@ func TestPlannedEndOfARelayFailsNoRequest(t *testing.T) {
 							load.Go(func() { castsUntil(w, end, from, to.ID(), box) })
 						}
 					}
-					pass(800 * time.Millisecond)
+					elapse(800 * time.Millisecond)
 					began := time.Now()
 					change(w)
 					if took := time.Since(began); took > tt.delay+500*time.Millisecond {
@@ -97,7 +97,7 @@ func TestPlannedEndOfARelayFailsNoRequest(t *testing.T) {
 // during a dial. It fails the test unless all arrive once and in order.
 func castsUntil(w *world, end time.Time, from *transport.Kernel, to string, box *recorder) {
 	var sent []string
-	for ; time.Now().Before(end); pass(20 * time.Millisecond) {
+	for ; time.Now().Before(end); elapse(20 * time.Millisecond) {
 		for range 60 {
 			sent = append(sent, strconv.Itoa(len(sent)))
 			if err := from.Cast(w.t.Context(), to, "box", body(sent[len(sent)-1])); err != nil {
@@ -106,7 +106,7 @@ func castsUntil(w *world, end time.Time, from *transport.Kernel, to string, box 
 			}
 		}
 	}
-	pass(time.Second)
+	elapse(time.Second)
 	box.mu.Lock()
 	defer box.mu.Unlock()
 	if !slices.EqualFunc(box.got, sent, func(d transport.Delivery, s string) bool { return string(d.Body) == s }) {
@@ -158,7 +158,7 @@ func TestFailedRelayedDialsLeakNoStream(t *testing.T) {
 			if _, err := a.Ping(w.t.Context(), "b"); err == nil {
 				w.t.Fatal("b answered before it started")
 			}
-			pass(150 * time.Millisecond)
+			elapse(150 * time.Millisecond)
 		}
 		if n := c.Stats().Relaying; n != 0 {
 			w.t.Errorf("c relays %d connections", n)
@@ -185,7 +185,7 @@ func (s source) Deliver(d *transport.Delivery) bool {
 func TestRelayedStreamsStopAtTheirWindowsAndReturnThem(t *testing.T) {
 	triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
 		detour(w, a)
-		pass(time.Second) // the carrier is paced for calls until then, with the old round-trip time
+		elapse(time.Second) // the carrier is paced for calls until then, with the old round-trip time
 		w.route("a", "c", 20*time.Millisecond, 12_500_000)
 		w.route("c", "b", 20*time.Millisecond, 12_500_000)
 		var load sync.WaitGroup
@@ -206,12 +206,12 @@ func TestRelayedStreamsStopAtTheirWindowsAndReturnThem(t *testing.T) {
 						w.t.Errorf("reading 4 MiB took %v: %v", took, err)
 						return
 					}
-					pass(2 * time.Second)
+					elapse(2 * time.Second)
 					if unread := sent.n.Load() - before - read; unread > 4<<20 {
 						w.t.Errorf("%d bytes wait for a stalled reader, on a path that holds 500 kB", unread)
 					}
 					got.Stream.Close()
-					pass(time.Second)
+					elapse(time.Second)
 				}
 			})
 		}
@@ -291,7 +291,7 @@ func narrowPath(t *testing.T, from string, test func(w *world, open *atomic.Bool
 		if err := errors.Join(a.Keep("b", "b:1"), b.Keep("a", "a:1")); err != nil {
 			w.t.Fatal(err)
 		}
-		pass(time.Minute)
+		elapse(time.Minute)
 		test(w, open)
 	})
 }
@@ -300,7 +300,7 @@ func narrowPath(t *testing.T, from string, test func(w *world, open *atomic.Bool
 // many failed.
 func largeCalls(w *world, from, to string, d time.Duration) (failed int) {
 	large := transport.Message{Body: bytes.Repeat([]byte("x"), 2000)}
-	for end := time.Now().Add(d); time.Now().Before(end); pass(500 * time.Millisecond) {
+	for end := time.Now().Add(d); time.Now().Before(end); elapse(500 * time.Millisecond) {
 		if _, err := w.nodes[from].Call(w.t.Context(), to, "echo", large); err != nil {
 			failed++
 		}
@@ -340,14 +340,14 @@ func TestRelapsesBecomeRare(t *testing.T) {
 					w.t.Errorf("%d calls failed, want 5: the first, and one each after 10, 20, 40 and 80 s", failed)
 				}
 				open.Store(true)
-				pass(10 * time.Minute)
+				elapse(10 * time.Minute)
 				wantVia(w, w.nodes[caller], callee, "")
 
 				// The relapses are forgotten by now.
 				w.net.Cut("a", "b")
 				recovers(w, w.nodes[caller], callee, 4*time.Second)
 				w.net.Heal("a", "b")
-				pass(11 * time.Second)
+				elapse(11 * time.Second)
 				wantVia(w, w.nodes[caller], callee, "")
 			})
 		})
@@ -379,7 +379,7 @@ func TestStallFailsNoCall(t *testing.T) {
 			var load sync.WaitGroup
 			for from, to := range map[*transport.Kernel]string{a: "b", b: "a"} {
 				load.Go(func() {
-					for ; time.Now().Before(end); pass(tt.pause) {
+					for ; time.Now().Before(end); elapse(tt.pause) {
 						if _, err := from.Call(w.t.Context(), to, "echo", body("x")); err != nil {
 							w.t.Errorf("stalls of %v: %v", tt.stall, err)
 							return
@@ -388,9 +388,9 @@ func TestStallFailsNoCall(t *testing.T) {
 				})
 			}
 			for i := range 10 { // at every phase of the ticker
-				pass(time.Second + time.Duration(i)*130*time.Millisecond)
+				elapse(time.Second + time.Duration(i)*130*time.Millisecond)
 				w.net.Hold("a", "b")
-				pass(tt.stall)
+				elapse(tt.stall)
 				w.net.Heal("a", "b")
 			}
 			load.Wait()
@@ -406,7 +406,7 @@ func TestRequestsWaitWhileASilentLinkIsReplaced(t *testing.T) {
 		box := record(w, b, "box", -1)
 		w.net.Cut("a", "b")
 		go a.Call(w.t.Context(), "b", "echo", body("lost"))
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		go a.Cast(w.t.Context(), "b", "box", body("held"))
 		if _, err := a.Call(w.t.Context(), "b", "echo", body("held")); err != nil {
 			w.t.Error(err)
@@ -437,9 +437,9 @@ func TestRestartedNodeIsNotLeftBehindARelay(t *testing.T) {
 			if err := a.Keep("b", "b:1"); err != nil {
 				w.t.Fatal(err)
 			}
-			pass(500 * time.Millisecond)
+			elapse(500 * time.Millisecond)
 			wantVia(w, a, "b", "c")
-			pass(1500 * time.Millisecond)
+			elapse(1500 * time.Millisecond)
 			wantVia(w, a, "b", "")
 		})
 	})
@@ -454,12 +454,12 @@ func TestRestartedNodeIsNotLeftBehindARelay(t *testing.T) {
 			if err := a.Keep("b", "old:1"); err != nil { // only c knows the new address
 				w.t.Fatal(err)
 			}
-			pass(3 * time.Second)
+			elapse(3 * time.Second)
 			wantVia(w, a, "b", "c")
 			if err := a.Keep("b", "b:1"); err != nil {
 				w.t.Fatal(err)
 			}
-			pass(1500 * time.Millisecond)
+			elapse(1500 * time.Millisecond)
 			wantVia(w, a, "b", "")
 		})
 	})

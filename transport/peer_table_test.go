@@ -33,7 +33,7 @@ func TestCastsAreNotForgottenWithTheirNode(t *testing.T) {
 		w.net.Reset("a", "b")
 		settle()
 		box.take(-1)
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		wait.Wait()
 		got, told := len(box.bodies()), int(reported(w, "a", "box"))
 		if got == 0 || got+told < int(taken.Load()) {

@@ -86,7 +86,7 @@ func TestPendingRestrictionHoldsRequests(t *testing.T) {
 			_, err := a.Call(context.Background(), "b", "echo", body("x"))
 			called <- err
 		}()
-		pass(time.Second)
+		elapse(time.Second)
 		if len(called) > 0 || len(got.bodies()) > 0 {
 			t.Fatal("a request did not wait for the decision")
 		}
@@ -121,14 +121,14 @@ func TestRestrictedConnectionGivesWayToAnotherAddress(t *testing.T) {
 			moved := w.start("b", func(c *transport.Config) { c.Addr, c.Network = "elsewhere:1", w.net.Host("elsewhere") })
 			got := record(w, moved, "log", 10)
 			a.Cast(context.Background(), "b", "log", body("queued"))
-			pass(time.Second)
+			elapse(time.Second)
 			if how == "keep" {
 				a.Keep("b", "elsewhere:1")
 			} else {
 				where.Store("elsewhere:1")
 				a.Cast(context.Background(), "b", "other", body("x"))
 			}
-			pass(time.Second)
+			elapse(time.Second)
 			if !slices.Equal(got.bodies(), []string{"queued"}) {
 				t.Errorf("%s: the node at the new address got %q", how, got.bodies())
 			}

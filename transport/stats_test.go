@@ -63,7 +63,7 @@ func TestFailedHandshakesAreCounted(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		defer conn.Close()
-		pass(6 * time.Second)
+		elapse(6 * time.Second)
 		if s := a.Stats(); s.Refused["timeout"] != 1 || s.Evicted != 0 || s.Expired != 0 || s.AcceptErrors != 0 {
 			w.t.Errorf("a silent socket: %+v", s)
 		}

@@ -94,7 +94,7 @@ func TestWindowsSuitEarlierWriters(t *testing.T) {
 	for m := range e.frames {
 		switch m.Kind {
 		case wire.KindPing:
-			pass(10 * time.Millisecond) // a long path, so that windows could grow
+			elapse(10 * time.Millisecond) // a long path, so that windows could grow
 			e.send(wire.AppendPong(nil, m.Seq, 0))
 		case wire.KindCredit:
 			credit[m.Sid] += int(m.Count)
@@ -207,7 +207,7 @@ func TestLongAnswersDoNotWaitForLongRequests(t *testing.T) {
 				go a.Call(ctx, "b", "busy", long)
 			}
 		}
-		pass(time.Second)
+		elapse(time.Second)
 		if got, err := b.Call(w.t.Context(), "a", "talker", transport.Message{}); err != nil || len(got.Body) != 100_000 {
 			w.t.Errorf("the answer has %d bytes, %v", len(got.Body), err)
 		}
@@ -249,7 +249,7 @@ func TestUnreadStreamsOverloadWithoutDisconnect(t *testing.T) {
 				errs <- err
 			}()
 		}
-		pass(time.Second)
+		elapse(time.Second)
 		if downs := w.seen("a", transport.LinkDown); len(downs) > 0 {
 			w.t.Errorf("the connection ended: %v", downs[0].Err)
 		}

@@ -45,12 +45,12 @@ func testAbandonedCalls(p *place, policy genserver.Policy) {
 	}
 
 	if policy != genserver.Block { // otherwise the next casts wait for the space
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 	}
 	for i := 4; i < 8; i++ {
 		want(p.t, cast(p, "box", "put", i), nil)
 	}
-	pass(2 * time.Second)
+	elapse(2 * time.Second)
 	close(hold)
 	if got := handled.list(); !slices.Equal(got, numbers(0, 8)) {
 		p.t.Errorf("handled %v, want 0 to 7", got)

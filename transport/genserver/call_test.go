@@ -265,7 +265,7 @@ func TestConsecutiveCallsTimeOutOnTime(t *testing.T) {
 		s.Pause()
 		var wait sync.WaitGroup
 		for i := range 100 {
-			pass(time.Duration(i%7) * 5 * time.Millisecond)
+			elapse(time.Duration(i%7) * 5 * time.Millisecond)
 			wait.Go(func() {
 				begin := time.Now()
 				_, err := call[string](p, "srv", "hello", nil)
@@ -337,11 +337,11 @@ func TestCallsEndOnceAndAreHandledAtMostOnce(t *testing.T) {
 				switch n % 3 {
 				case 0:
 					return genserver.Async(ctx, from, func(context.Context) (int, error) {
-						pass(time.Duration(n%7) * time.Microsecond)
+						elapse(time.Duration(n%7) * time.Microsecond)
 						return n, nil
 					})
 				case 1:
-					pass(time.Duration(n%5) * time.Microsecond)
+					elapse(time.Duration(n%5) * time.Microsecond)
 				}
 				return n, nil
 			})
@@ -409,7 +409,7 @@ func TestDeferredReplies(t *testing.T) {
 		if !from.IsCall() {
 			p.t.Error("IsCall is false for a call")
 		}
-		pass(time.Second)
+		elapse(time.Second)
 		if err := from.Reply(7); err != nil {
 			p.t.Fatal(err)
 		}

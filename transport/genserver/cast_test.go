@@ -194,7 +194,7 @@ func TestWaitingCastsOutliveTheirConnection(t *testing.T) {
 		w.net.Reset("a", "b")
 		settle()
 		s.Resume()
-		pass(time.Second)
+		elapse(time.Second)
 		if got := l.list(); len(got) != 20 || !slices.IsSorted(got) {
 			w.t.Errorf("handled %v", got)
 		}

@@ -214,7 +214,7 @@ func TestCallChainAfterEarlyReply(t *testing.T) {
 		if got, err := call[string](p, "w", "go", nil); got != "early" || err != nil {
 			p.t.Errorf("replied %q, %v", got, err)
 		}
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		if got, want := l.list(), []string{"the caller true", "itself false", "its server, later true"}; !slices.Equal(got, want) {
 			p.t.Errorf("calls after the reply: %q, want %q", got, want)
 		}
@@ -283,7 +283,7 @@ func TestGoroutinesMayCallTheirServer(t *testing.T) {
 	everywhere(t, func(p *place) {
 		ends := make(chan error, 2)
 		later := func(ctx context.Context) {
-			pass(time.Second)
+			elapse(time.Second)
 			_, err := genserver.Call[string](ctx, p.there, "srv", "hello", nil)
 			ends <- err
 		}
@@ -313,7 +313,7 @@ func TestCrossingCallsTimeOut(t *testing.T) {
 		cross := func(other string) func(context.Context, *genserver.Server) error {
 			return func(ctx context.Context, s *genserver.Server) error {
 				genserver.Handle(s, "cross", func(ctx context.Context, _ genserver.From, _ any) (string, error) {
-					pass(time.Millisecond) // until the other server is in its handler
+					elapse(time.Millisecond) // until the other server is in its handler
 					return genserver.Call[string](ctx, p.there, other, "hello", nil)
 				})
 				return hello(ctx, s)

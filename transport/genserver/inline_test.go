@@ -125,7 +125,7 @@ func TestInlineHandlerCrashesOnlyItsServer(t *testing.T) {
 					_, err := call[int](p, "s", "do", nil)
 					errs.add(err)
 				}()
-				if pass(10 * time.Millisecond); name == "panic" || p.here != p.there {
+				if elapse(10 * time.Millisecond); name == "panic" || p.here != p.there {
 					want(p.t, errs.list()[0], transport.ErrCrashed)
 				}
 				if got, err := call[int](p, "s", "do", nil); got != 2 || err != nil {
@@ -141,7 +141,7 @@ func TestInlineHandlerSeesCancellation(t *testing.T) {
 		"Done": func(ctx context.Context) { <-ctx.Done() },
 		"Err": func(ctx context.Context) {
 			for ctx.Err() == nil {
-				pass(10 * time.Microsecond)
+				elapse(10 * time.Microsecond)
 			}
 		},
 	}
@@ -208,7 +208,7 @@ func TestBusyInlineServerKeepsItsLimitsAndStopsInOrder(t *testing.T) {
 		s.OnStop(func(error) { l.add(-1) })
 		settle()
 		go call[bool](p, "s", "hold", nil)
-		pass(10 * time.Millisecond)
+		elapse(10 * time.Millisecond)
 		want(p.t, s.SetMailbox(genserver.Mailbox{Len: 2, Policy: genserver.Reject}), nil)
 		cast(p, "s", "put", 0)
 		cast(p, "s", "put", 1)

@@ -74,7 +74,7 @@ var errDatabase = genserver.NewError("database", "database is down")
 // slowly returns a handler that sleeps for workTime, and then returns the result of f.
 func slowly(f func() (any, error)) handlerFunc {
 	return func(context.Context, genserver.From, any) (any, error) {
-		pass(workTime)
+		elapse(workTime)
 		return f()
 	}
 }
@@ -107,7 +107,7 @@ func TestInterceptorsSeeFinalResultOnce(t *testing.T) {
 		{"Async error", async(slowly(fails)), errDatabase, 1},
 		{"Async panic", async(slowly(panics)), transport.ErrCrashed, 1},
 		{"error before Async returns", func(ctx context.Context, from genserver.From, _ any) (any, error) {
-			async(func(context.Context, genserver.From, any) (any, error) { pass(2 * workTime); return succeeds() })(ctx, from, nil)
+			async(func(context.Context, genserver.From, any) (any, error) { elapse(2 * workTime); return succeeds() })(ctx, from, nil)
 			return slowly(fails)(ctx, from, nil)
 		}, errDatabase, 1},
 	} {
@@ -125,7 +125,7 @@ func TestInterceptorsSeeFinalResultOnce(t *testing.T) {
 						want(t, cast(p, "s", "do", nil), nil)
 						wantOneEnding(t, &out, nil, 0)
 					}
-					pass(time.Minute)
+					elapse(time.Minute)
 					s.Kill()
 					wantOneEnding(t, &in, tt.err, workTime)
 					if got := s.Stats().Failed; got != tt.failed {
@@ -166,7 +166,7 @@ func TestInterceptorsSeeDeferredCallEnd(t *testing.T) {
 				}))
 				_, err := genserver.Call[any](ctx, p.here, p.ref("s"), "do", nil)
 				want(t, err, tt.err)
-				pass(time.Minute)
+				elapse(time.Minute)
 				wantOneEnding(t, &out, tt.err, workTime)
 				wantOneEnding(t, &in, tt.err, workTime)
 				if got := s.Stats().Failed; got > 1 || (got == 1) != (tt.err != nil) {
@@ -188,7 +188,7 @@ func TestInterceptorsSeeTimeout(t *testing.T) {
 				defer cancel()
 				_, err := genserver.Call[any](ctx, p.here, p.ref("s"), "do", nil)
 				want(t, err, transport.ErrTimeout)
-				pass(time.Minute)
+				elapse(time.Minute)
 				wantOneEnding(t, &out, transport.ErrTimeout, workTime/2)
 				seen := transport.ErrTimeout
 				if got := in.list(); p.here != p.there && len(got) > 0 && errors.Is(got[0].err, transport.ErrCanceled) {
@@ -205,13 +205,13 @@ func TestInterceptorOutlastsCall(t *testing.T) {
 	intercepted(t, func(t *testing.T, setup func(...transport.Interceptor) *place) {
 		var in log[ending]
 		p := setup(transport.Interceptor{Incoming: func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
-			defer pass(10 * time.Second)
+			defer elapse(10 * time.Second)
 			return recordEndings(&in)(ctx, r)
 		}})
 		p.start("s", serving(neverReplies))
 		_, err := call[any](p, "s", "do", nil)
 		want(t, err, transport.ErrTimeout)
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := in.list(); len(got) != 1 || got[0].err == nil {
 			t.Errorf("done functions got %v, want one error", got)
 		}
@@ -294,7 +294,7 @@ func TestRefusalReachesOtherNode(t *testing.T) {
 		_, err = genserver.Call[any](w.t.Context(), k, "s", "do", nil)
 		want(w.t, err, cause)
 		want(w.t, cast(p, "s", "do", nil), nil)
-		pass(time.Second)
+		elapse(time.Second)
 		if got := w.dropped("a", "s"); got["denied"] != 1 {
 			t.Errorf("the sender's loss events are %v, want one denied cast", got)
 		}

@@ -118,7 +118,7 @@ func TestFailedCastsAreLoggedOncePerMinute(t *testing.T) {
 		j.want(p.t, 1, "event=fail", "disk is full")
 		j.want(p.t, 1, `event="async fail"`, "disk is full")
 
-		pass(time.Minute)
+		elapse(time.Minute)
 		want(p.t, cast(p, "worker", "typo", 1), nil)
 		j.want(p.t, 1, "event=typo", "repeats=4")
 	})
@@ -131,7 +131,7 @@ func TestManyUnknownEventsHideNoCrash(t *testing.T) {
 			want(p.t, cast(p, "worker", fmt.Sprint("typo", i), 1), nil)
 			if i == 99 {
 				j.want(p.t, 64)
-				pass(time.Minute)
+				elapse(time.Minute)
 			}
 		}
 		want(p.t, cast(p, "worker", "panic", 1), nil)

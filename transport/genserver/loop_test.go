@@ -11,7 +11,7 @@ import (
 
 func sleeper(_ context.Context, s *genserver.Server) error {
 	genserver.Handle(s, "sleep", func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
-		pass(d)
+		elapse(d)
 		return true, nil
 	})
 	genserver.Handle(s, "never", neverReplies)
@@ -39,7 +39,7 @@ func TestRepliesAreWrittenWhenTheRunEnds(t *testing.T) {
 			s.Resume()
 			want(w.t, <-done, nil)
 			took(w.t, start, delay)
-			pass(next)
+			elapse(next)
 		})
 	}
 }
@@ -116,7 +116,7 @@ func TestCrashWritesBufferedReplies(t *testing.T) {
 type slowService struct{}
 
 func (slowService) Deliver(*transport.Delivery) bool {
-	pass(time.Microsecond)
+	elapse(time.Microsecond)
 	return true
 }
 func (slowService) Cancel(transport.CallRef)  {}
@@ -134,7 +134,7 @@ func TestLossyMailboxDrainsDuringARecord(t *testing.T) {
 			settle()
 			m := transport.Message{Body: []byte("\x82\x63get\xf6")}
 			want(w.t, a.CastMulti(w.t.Context(), "b", []string{"s", "slow", "s", "slow", "s"}, m), nil)
-			pass(time.Second)
+			elapse(time.Second)
 			if got := s.Stats().Handled; got != 3 {
 				w.t.Errorf("policy %d: handled %d casts, want 3", policy, got)
 			}

@@ -195,7 +195,7 @@ func TestBlockedSendersKeepTheirOrder(t *testing.T) {
 						}
 					})
 				}
-				pass(time.Second)
+				elapse(time.Second)
 				if got := h.Stats().Waiting; got > 5 {
 					p.t.Errorf("%d messages wait, at most 5 may", got)
 				}
@@ -254,7 +254,7 @@ func TestExpiredBackloggedCallsAreNotHandled(t *testing.T) {
 		}
 		settle()
 		w.net.Hold("a", "b") // so that no CANCEL arrives
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		for range n {
 			want(p.t, <-ends, transport.ErrTimeout)
 		}
@@ -326,7 +326,7 @@ func TestBlockedSendersTakeTurns(t *testing.T) {
 				var l log[string]
 				s := start(w, w.nodes["b"], "srv", func(_ context.Context, s *genserver.Server) error {
 					genserver.Handle(s, "put", func(_ context.Context, from genserver.From, _ any) (bool, error) {
-						pass(time.Millisecond)
+						elapse(time.Millisecond)
 						l.add(from.Node())
 						return true, nil
 					})
@@ -344,7 +344,7 @@ func TestBlockedSendersTakeTurns(t *testing.T) {
 						})
 					}
 				}
-				pass(200 * time.Millisecond)
+				elapse(200 * time.Millisecond)
 				counts := make(map[string]int)
 				for _, node := range l.list() {
 					counts[node]++
@@ -377,7 +377,7 @@ func TestUnusedTurnIsPassedOn(t *testing.T) {
 		send("b", time.Second, "in the mailbox")
 		send("a", time.Second, "with the kernel")
 		send("b", time.Minute, "x")
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		h.release()
 		if got := h.log.list(); !slices.Equal(got, []string{"x"}) {
 			w.t.Errorf("handled %q", got)
@@ -461,7 +461,7 @@ func TestStopDrainsDespitePause(t *testing.T) {
 		var handled log[string]
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "put", func(_ context.Context, _ genserver.From, v string) (bool, error) {
-				pass(time.Second)
+				elapse(time.Second)
 				s.Pause()
 				handled.add(v)
 				return true, nil
@@ -494,7 +494,7 @@ func TestQueuedCallsAreCountedOnKill(t *testing.T) {
 				genserver.Call[string](ctx, p.here, p.ref("srv"), "put", "x")
 			}()
 		}
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		h.Kill()
 		h.release()
 		settle()
@@ -872,9 +872,9 @@ func TestTicksDoNotPileUp(t *testing.T) {
 			s.Every(time.Second, "put", 1)
 			return recorder(&l, nil)(ctx, s)
 		})
-		pass(2500 * time.Millisecond)
+		elapse(2500 * time.Millisecond)
 		s.Pause()
-		pass(time.Minute)
+		elapse(time.Minute)
 		s.Resume()
 		if got := len(l.list()); got != 3 {
 			w.t.Errorf("%d ticks, want 2 and the one that waited", got)

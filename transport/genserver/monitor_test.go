@@ -105,7 +105,7 @@ func TestServersMonitorOthers(t *testing.T) {
 			})
 			genserver.Handle(s, "work", func(context.Context, genserver.From, any) (bool, error) {
 				busy = true
-				pass(time.Second)
+				elapse(time.Second)
 				busy = false
 				return true, nil
 			})
@@ -125,7 +125,7 @@ func TestServersMonitorOthers(t *testing.T) {
 				watcher.Kill()
 			}
 			s.Kill()
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 		}
 		if got := l.list(); !slices.Equal(got, []string{p.ref("x")}) {
 			p.t.Errorf("told of %v", got)

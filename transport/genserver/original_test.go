@@ -263,7 +263,7 @@ func TestMessagesWaitForANodeThatReturns(t *testing.T) {
 		put(0)
 		settle()
 		w.net.Cut("a", "b")
-		pass(time.Minute)
+		elapse(time.Minute)
 		for n := 1; n < 10; n++ {
 			put(n)
 		}
@@ -273,7 +273,7 @@ func TestMessagesWaitForANodeThatReturns(t *testing.T) {
 		want(w.t, err, transport.ErrNotConnected)
 		w.net.Heal("a", "b")
 		put(10)
-		pass(time.Minute)
+		elapse(time.Minute)
 		if got := l.list(); !slices.Equal(got, numbers(0, 11)) {
 			w.t.Errorf("arrived: %v", got)
 		}

@@ -89,7 +89,7 @@ func (p *program) run() {
 	for _, s := range servers {
 		s.Resume()
 	}
-	pass(time.Minute)
+	elapse(time.Minute)
 	settle()
 	p.check(servers)
 	p.checkAbandoned(servers["one@a"])
@@ -102,9 +102,9 @@ func (p *program) checkAbandoned(s *genserver.Server) {
 	for range 4 + d.IntN(4) {
 		caller := p.nodes[[]string{"a", "b"}[d.IntN(2)]]
 		go genserver.Call[string](context.Background(), caller, s.Name()+"@"+s.Node(), "ask", "abandoned")
-		pass(time.Duration(d.IntN(3000)) * time.Millisecond)
+		elapse(time.Duration(d.IntN(3000)) * time.Millisecond)
 	}
-	pass(time.Minute)
+	elapse(time.Minute)
 	if err := genserver.Cast(context.Background(), s.Kernel(), s.Name(), "put", 0); err != nil {
 		p.t.Errorf("a cast behind abandoned calls: %v", err)
 	}
@@ -115,7 +115,7 @@ func (p *program) server(ref string) func(context.Context, *genserver.Server) er
 	d := p.dice("server", ref)
 	work := func() {
 		if d.IntN(4) == 0 {
-			pass(time.Duration(d.IntN(20)) * time.Millisecond)
+			elapse(time.Duration(d.IntN(20)) * time.Millisecond)
 		}
 	}
 	return func(_ context.Context, s *genserver.Server) error {
@@ -134,7 +134,7 @@ func (p *program) server(ref string) func(context.Context, *genserver.Server) er
 			switch d.IntN(4) {
 			case 0:
 				return genserver.Async(ctx, from, func(context.Context) (string, error) {
-					pass(30 * time.Millisecond)
+					elapse(30 * time.Millisecond)
 					return id, nil
 				})
 			case 1:
@@ -160,7 +160,7 @@ func (p *program) casts(r route) {
 		}
 		p.mu.Unlock()
 		if d.IntN(10) == 0 {
-			pass(time.Duration(d.IntN(200)) * time.Millisecond)
+			elapse(time.Duration(d.IntN(200)) * time.Millisecond)
 		}
 	}
 }

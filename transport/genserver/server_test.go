@@ -99,7 +99,7 @@ func TestMessagesWaitForInit(t *testing.T) {
 				_, err := call[int](p, "srv", "put", 7)
 				reply <- err
 			}()
-			pass(time.Second)
+			elapse(time.Second)
 			return recorder(&l, nil)(ctx, s)
 		})
 		if err := <-reply; err != nil {
@@ -172,7 +172,7 @@ func TestStopWaitsForDeferredReplies(t *testing.T) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "slow", func(ctx context.Context, from genserver.From, n int) (int, error) {
 				return genserver.Async(ctx, from, func(context.Context) (int, error) {
-					pass(time.Second)
+					elapse(time.Second)
 					return n + 1, nil
 				})
 			})
@@ -287,7 +287,7 @@ func TestOnStopRunsBeforeDone(t *testing.T) {
 			s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 				s.OnStop(func(error) { did.add("last") })
 				s.OnStop(func(error) {
-					pass(time.Second)
+					elapse(time.Second)
 					did.add("first")
 					runtime.Goexit()
 				})
@@ -326,12 +326,12 @@ func TestHandlerInStopDuringACrash(t *testing.T) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "late", func(ctx context.Context, from genserver.From, _ any) (int, error) {
 				return genserver.Async(ctx, from, func(context.Context) (int, error) {
-					pass(time.Second)
+					elapse(time.Second)
 					panic("late")
 				})
 			})
 			genserver.Handle(s, "wait", func(ctx context.Context, _ genserver.From, _ any) (int, error) {
-				pass(2 * time.Second)
+				elapse(2 * time.Second)
 				return 0, s.Stop(context.WithoutCancel(ctx))
 			})
 			return nil
@@ -385,7 +385,7 @@ func TestStopWaitsForTerminationInProgress(t *testing.T) {
 			bubble(t, func(w *world) {
 				s := start(w, w.nodes["a"], "srv", func(_ context.Context, s *genserver.Server) error {
 					genserver.Handle(s, "crash", func(context.Context, genserver.From, any) (bool, error) { panic("kaboom") })
-					s.OnStop(func(error) { pass(time.Second) })
+					s.OnStop(func(error) { elapse(time.Second) })
 					return nil
 				})
 				begin := time.Now()
@@ -580,7 +580,7 @@ func TestPauseAndResumeLoseNothing(t *testing.T) {
 							p.t.Error(err)
 						}
 						if n%50 == 0 {
-							pass(time.Millisecond)
+							elapse(time.Millisecond)
 						}
 					}
 				})
@@ -590,13 +590,13 @@ func TestPauseAndResumeLoseNothing(t *testing.T) {
 				s.Pause()
 				settle()
 				before := len(l.list())
-				pass(time.Millisecond)
+				elapse(time.Millisecond)
 				if after := len(l.list()); after != before {
 					p.t.Fatalf("%d messages were handled during a pause", after-before)
 				}
 				s.Resume()
 				s.Resume()
-				pass(100 * time.Microsecond)
+				elapse(100 * time.Microsecond)
 			}
 			wait.Wait()
 			if _, err := call[int](p, "srv", "put", -1); err != nil {

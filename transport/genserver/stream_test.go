@@ -51,7 +51,7 @@ func streams(sent *closer) func(context.Context, *genserver.Server) error {
 			return "here", sent, nil
 		})
 		genserver.HandleStream(s, "slow", func(context.Context, genserver.From, string, io.Reader) (string, io.Reader, error) {
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 			return "here", sent, nil
 		})
 		genserver.HandleStream(s, "upper", func(_ context.Context, _ genserver.From, _ any, body io.Reader) (bool, io.Reader, error) {
@@ -165,7 +165,7 @@ func TestUnreadReplyStreamsAreClosed(t *testing.T) {
 				defer cancel()
 				_, _, err := genserver.OpenStream[string](ctx, p.here, genserver.Message{Ref: p.ref("srv"), Event: "slow", Value: "x"})
 				want(p.t, err, transport.ErrTimeout)
-				pass(time.Second)
+				elapse(time.Second)
 				return nil
 			},
 			"it answers a cast": func() error { return cast(p, "srv", "fetch", "x") },

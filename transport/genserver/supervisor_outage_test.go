@@ -42,7 +42,7 @@ func TestRestartingChildDoesNotBlockItsNeighbors(t *testing.T) {
 				want(w.t, cast(f.place, "db", "count", append(body, body...)), transport.ErrOverload)
 
 				d.set(0, false)
-				pass(time.Minute)
+				elapse(time.Minute)
 				count, err := call[int](f.place, "db", "count", nil)
 				rejected := w.dropped("remote", "db")["overload"]
 				if err != nil || rejected == 0 || count-1+rejected != sent {
@@ -76,12 +76,12 @@ func TestBackoffCoversTheRestartOfANestedTree(t *testing.T) {
 				root := f.start("sup", genserver.Supervise(g))
 				d.set(0, true)
 				f.crash(fmt.Sprint("x", depth-1))
-				pass(time.Minute)
+				elapse(time.Minute)
 				want(w.t, root.Err(), nil)
 				_, err := call[int](f.place, "z", "count", nil)
 				want(w.t, err, nil)
 				d.set(0, false)
-				pass(5 * time.Second)
+				elapse(5 * time.Second)
 				_, err = call[int](f.place, "db", "count", nil)
 				want(w.t, err, nil)
 			})
@@ -99,7 +99,7 @@ func TestBackoffGrowsForAChildThatKeepsDying(t *testing.T) {
 		}}
 		g := genserver.Group{Backoff: transport.Backoff{Max: 10 * time.Minute}, Children: []genserver.Child{child}}
 		start(w, w.nodes["a"], "sup", genserver.Supervise(g))
-		pass(time.Hour)
+		elapse(time.Hour)
 		// Fourteen starts reach the limit, and each further one waits for at least five minutes.
 		if got := starts.Load(); got > 26 {
 			w.t.Errorf("got %d starts in an hour, want at most 26", got)

@@ -90,7 +90,7 @@ func TestSlowChildDoesNotBlockItsSupervisor(t *testing.T) {
 				f, d, s := dependent(w, genserver.Group{Intensity: 4})
 				d.set(tt.delay, tt.down)
 				f.crash("db")
-				pass(time.Minute)
+				elapse(time.Minute)
 				f.crash("z")
 				f.expect("-db -z +z")
 				f.expectRunning("x", "z")
@@ -114,7 +114,7 @@ func TestChildThatIsSlowToEndDoesNotDelayItsSiblings(t *testing.T) {
 			genserver.Handle(s, "crash", func(ctx context.Context, from genserver.From, _ any) (int, error) {
 				return genserver.Async(ctx, from, func(context.Context) (int, error) { panic("as planned") })
 			})
-			s.OnStop(func(error) { pass(time.Minute) })
+			s.OnStop(func(error) { elapse(time.Minute) })
 			return nil
 		}}
 		s := f.start("sup", genserver.Supervise(genserver.Group{Children: []genserver.Child{x, f.child("y", 0)}}))
@@ -123,7 +123,7 @@ func TestChildThatIsSlowToEndDoesNotDelayItsSiblings(t *testing.T) {
 		f.crash("y")
 		f.expect("+y -y +y")
 		f.expectRunning("y")
-		pass(time.Minute)
+		elapse(time.Minute)
 		f.expectRunning("x", "y")
 		want(w.t, s.Stop(w.t.Context()), nil)
 	})
@@ -137,13 +137,13 @@ func TestSlowInitIsNotCutShort(t *testing.T) {
 			d.set(50*time.Second, false)
 			f.crash("db")
 			want(w.t, cast(f.place, "db", "count", nil), nil)
-			pass(25 * time.Second)
+			elapse(25 * time.Second)
 			if strategy == genserver.OneForOne {
 				f.expectRunning("x", "z")
 			} else {
 				f.expectRunning("x")
 			}
-			pass(26 * time.Second)
+			elapse(26 * time.Second)
 			if got, err := call[int](f.place, "db", "count", nil); got != 2 || err != nil || d.tries.Load() != 1 {
 				w.t.Errorf("strategy %d: db counts %d, %v, after %d starts", strategy, got, err, d.tries.Load())
 			}
@@ -159,7 +159,7 @@ func TestCrashOfADependencyOvertakesASlowInit(t *testing.T) {
 		f.expect("-db -z")
 		d.set(0, false)
 		f.crash("x")
-		pass(6 * time.Second)
+		elapse(6 * time.Second)
 		f.expect("-x +x +db +z")
 	})
 }
@@ -214,19 +214,19 @@ func TestBackoffWaitsOutAnOutage(t *testing.T) {
 					d.set(failsAfter, true)
 					f.crash("db")
 					want(w.t, cast(f.place, "db", "count", nil), nil)
-					pass(time.Hour)
+					elapse(time.Hour)
 					// Ten attempts reach the limit, and each further one waits for 30 to 60 s.
 					if got := d.tries.Load(); got < 55 || got > 130 || s.Err() != nil {
 						w.t.Errorf("got %d attempts in an hour, and the error %v", got, s.Err())
 					}
 					d.set(0, false)
-					pass(90 * time.Second)
+					elapse(90 * time.Second)
 					if got, err := call[int](f.place, "db", "count", nil); got != 2 || err != nil {
 						w.t.Errorf("db counts %d, %v", got, err)
 					}
 
 					f.crash("db") // it has run for Period, so the delay is short again
-					pass(100 * time.Millisecond)
+					elapse(100 * time.Millisecond)
 					settle()
 					f.expectRunning("x", "db", "z")
 				})
@@ -257,7 +257,7 @@ func TestTransientChildThatIsKilledDuringItsBackoffStaysDown(t *testing.T) {
 		f.crash("x")
 		settle()
 		(<-servers).Kill()
-		pass(time.Hour)
+		elapse(time.Hour)
 		f.expect("+x -x")
 	})
 }
@@ -271,7 +271,7 @@ func TestChildThatServesIsReportedRunning(t *testing.T) {
 			genserver.Handle(s, "ask", func(ctx context.Context, _ genserver.From, _ any) ([]genserver.ChildStatus, error) {
 				return genserver.Call[[]genserver.ChildStatus](ctx, w.nodes["a"], "sup", "children", nil)
 			})
-			pass(time.Millisecond) // so that the next request is waiting
+			elapse(time.Millisecond) // so that the next request is waiting
 			return f.child("x", 0).Init(ctx, s)
 		}}
 		f.start("sup", genserver.Supervise(genserver.Group{Intensity: restarts, Children: []genserver.Child{x}}))

@@ -47,12 +47,12 @@ func (f *family) child(name string, restart genserver.Restart) genserver.Child {
 			return n, nil
 		})
 		genserver.Handle(s, "crash", func(_ context.Context, _ genserver.From, d time.Duration) (int, error) {
-			pass(d)
+			elapse(d)
 			panic("as planned")
 		})
 		genserver.Handle(s, "stop", func(ctx context.Context, _ genserver.From, _ any) (bool, error) { return true, s.Stop(ctx) })
 		genserver.Handle(s, "hang", func(ctx context.Context, _ genserver.From, d time.Duration) (bool, error) {
-			pass(d)
+			elapse(d)
 			return true, nil
 		})
 		return nil
@@ -207,10 +207,10 @@ func TestSupervisorsGiveUp(t *testing.T) {
 		var downs log[genserver.Down]
 		genserver.Monitor(p.here, p.ref("sup"), downs.add)
 		f.crash("x")
-		pass(59 * time.Second)
+		elapse(59 * time.Second)
 		f.crash("y")
 		f.expect("-x +x -y +y")
-		pass(2 * time.Second) // the first crash is older than the period
+		elapse(2 * time.Second) // the first crash is older than the period
 		f.crash("x")
 		f.expect("-x +x")
 		f.crash("z")
@@ -374,7 +374,7 @@ func TestRestartedServerCanBeStopped(t *testing.T) {
 				genserver.Handle(s, "later", func(context.Context, genserver.From, any) (int, error) { return 0, genserver.Later })
 				genserver.Handle(s, "crash", func(context.Context, genserver.From, any) (int, error) { panic("as planned") })
 				genserver.Handle(s, "wait", func(context.Context, genserver.From, any) (int, error) {
-					pass(time.Second)
+					elapse(time.Second)
 					return 0, nil
 				})
 				return nil
@@ -433,13 +433,13 @@ func TestChildrenThatHangAreKilled(t *testing.T) {
 				took(p.t, begin, 5*time.Second)
 			} else {
 				f.crash("x")
-				pass(6 * time.Second)
+				elapse(6 * time.Second)
 			}
 			f.expect(does)
 			if err := <-end; !errors.Is(err, transport.ErrStopped) && !errors.Is(err, transport.ErrTimeout) {
 				p.t.Errorf("%s: the call of the child that hangs ended with %v", how, err)
 			}
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			f.expect("-y") // late, as its handler returned late
 		})
 	}
@@ -457,7 +457,7 @@ func TestStopAfterACrashLosesNothing(t *testing.T) {
 			servers <- s
 			s.OnStop(func(reason error) {
 				if errors.Is(reason, transport.ErrCrashed) {
-					pass(time.Second)
+					elapse(time.Second)
 				}
 			})
 			return init(ctx, s)
@@ -486,7 +486,7 @@ func TestChildrenThatCrashWhileTheyStop(t *testing.T) {
 		}
 		settle()
 		f.crash("x")
-		pass(time.Second)
+		elapse(time.Second)
 		f.expect("-x -z -y +x +y")
 	})
 }
@@ -577,7 +577,7 @@ func TestIncarnationsThatEndLate(t *testing.T) {
 				y.Shutdown = 5 * time.Second
 				y.Init = func(ctx context.Context, s *genserver.Server) error {
 					if first {
-						s.OnStop(func(error) { pass(8 * time.Second) })
+						s.OnStop(func(error) { elapse(8 * time.Second) })
 						first = false
 					}
 					return init(ctx, s)
@@ -587,7 +587,7 @@ func TestIncarnationsThatEndLate(t *testing.T) {
 					f.crash("y")
 				}
 				f.crash("x")
-				pass(6 * time.Second)
+				elapse(6 * time.Second)
 				for range 3 {
 					if err := cast(p, "y", "wait", nil); err != nil {
 						w.t.Fatal(err)
@@ -595,7 +595,7 @@ func TestIncarnationsThatEndLate(t *testing.T) {
 				}
 				<-servers
 				go map[string]*genserver.Server{"y": <-servers, "sup": sup}[stopped].Stop(w.t.Context())
-				pass(4 * time.Second)
+				elapse(4 * time.Second)
 				close(gate)
 				settle()
 				if f.log.list(); strings.Count(strings.Join(f.log.all, " "), "waited") != 3 {
@@ -653,7 +653,7 @@ func stopEachOther(w *world, late bool) {
 	settle()
 	does := "+x +y +z -z waited -y -x +x +y +z"
 	if late {
-		pass(10 * time.Second)
+		elapse(10 * time.Second)
 		does = "+x +y +z -z -x +x +y +z waited -y"
 	}
 	close(gate)
@@ -684,9 +684,9 @@ func TestNestedSupervisorWithHungChildren(t *testing.T) {
 				switch how {
 				case "restart":
 					f.crash("z")
-					pass(took - 2*time.Millisecond)
+					elapse(took - 2*time.Millisecond)
 					f.expect("-z")
-					pass(5 * time.Millisecond)
+					elapse(5 * time.Millisecond)
 					f.expect("+x +y +z")
 					for _, name := range []string{"x", "y", "z"} {
 						if got, err := call[int](p, name, "count", nil); got != 1 || err != nil {
@@ -714,7 +714,7 @@ func TestNestedSupervisorWithHungChildren(t *testing.T) {
 						want(p.t, err, transport.ErrNoServer)
 					}
 				}
-				pass(2 * time.Minute)
+				elapse(2 * time.Minute)
 				f.expect("-y -x")
 			})
 		}
@@ -735,18 +735,18 @@ func TestTheNextIncarnationWaitsForTheLast(t *testing.T) {
 						if !errors.Is(reason, transport.ErrCrashed) {
 							p.t.Errorf("the reason is %v", reason)
 						}
-						pass(time.Millisecond)
+						elapse(time.Millisecond)
 						f.log.add("-x")
 					})
 				}
 				genserver.Handle(s, "crash", func(ctx context.Context, from genserver.From, _ any) (int, error) {
 					return genserver.Async(ctx, from, func(context.Context) (int, error) {
-						pass(10 * time.Millisecond)
+						elapse(10 * time.Millisecond)
 						panic("as planned")
 					})
 				})
 				genserver.Handle(s, "busy", func(context.Context, genserver.From, any) (int, error) {
-					pass(busy)
+					elapse(busy)
 					return 0, nil
 				})
 				return nil
@@ -762,7 +762,7 @@ func TestTheNextIncarnationWaitsForTheLast(t *testing.T) {
 			if err := <-end; !errors.Is(err, transport.ErrCrashed) {
 				p.t.Errorf("the call ended with %v", err)
 			}
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			f.expect(want)
 		})
 	}
@@ -807,7 +807,7 @@ func TestMonitorsOfTheNextIncarnation(t *testing.T) {
 			slow.Shutdown = time.Second
 			init := slow.Init
 			slow.Init = func(ctx context.Context, s *genserver.Server) error {
-				s.OnStop(func(error) { pass(time.Minute) })
+				s.OnStop(func(error) { elapse(time.Minute) })
 				return init(ctx, s)
 			}
 			s := p.start("sup", genserver.Supervise(genserver.Group{
@@ -821,17 +821,17 @@ func TestMonitorsOfTheNextIncarnation(t *testing.T) {
 				settle()
 			}
 			f.crash("x")
-			pass(2 * time.Second)
+			elapse(2 * time.Second)
 			if got := first.list(); len(got) != 1 || !errors.Is(got[0].Err, why) {
 				p.t.Errorf("monitors of the first were told %v, want %v", got, why)
 			}
 			genserver.Monitor(p.here, p.ref("slow"), next.add)
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 			if got := next.list(); len(got) > 0 {
 				p.t.Errorf("monitors of the next were told %v", got)
 			}
 			s.Kill()
-			pass(2 * time.Minute)
+			elapse(2 * time.Minute)
 		})
 	}
 }

@@ -69,7 +69,7 @@ func TestTargetSurvivesRestart(t *testing.T) {
 			wantReply(p.t, to, "count", 1)
 			wantReply(p.t, to, "count", 2)
 			want(p.t, to.Cast(p.t.Context(), event, nil), nil)
-			pass(time.Second)
+			elapse(time.Second)
 		}
 		wantReply(p.t, to, "count", 1)
 	})

@@ -30,9 +30,9 @@ func TestTimersSendAndStop(t *testing.T) {
 		}
 		s := start(w, w.nodes["a"], "srv", init)
 		stopOnce()
-		pass(1500 * time.Millisecond)
+		elapse(1500 * time.Millisecond)
 		stopEvery()
-		pass(time.Hour)
+		elapse(time.Hour)
 		if got, want := l.list(), []string{"every 400ms", "every 800ms", "once 1s", "every 1.2s"}; !slices.Equal(got, want) {
 			w.t.Errorf("handled %q, want %q", got, want)
 		}
@@ -42,7 +42,7 @@ func TestTimersSendAndStop(t *testing.T) {
 		s.SendAfter(time.Second, "note", "after the end ")()
 		s = start(w, w.nodes["a"], "srv", init)
 		s.Kill()
-		pass(time.Hour)
+		elapse(time.Hour)
 		if got := len(l.list()); got != 4 {
 			w.t.Errorf("%d ticks after the end", got-4)
 		}
@@ -57,7 +57,7 @@ func TestTickIntervalIsAtLeastAMillisecond(t *testing.T) {
 				s.Every(d, "put", 1)
 				return recorder(&l, nil)(ctx, s)
 			})
-			pass(10500 * time.Microsecond)
+			elapse(10500 * time.Microsecond)
 			s.Kill()
 			if got := len(l.list()); got != 10 {
 				w.t.Errorf("Every(%v): %d ticks in 10.5 ms", d, got)
@@ -81,7 +81,7 @@ func TestQueuedTicks(t *testing.T) {
 		if err := genserver.Cast(w.t.Context(), w.nodes["a"], "srv", "put", 0); err != nil {
 			w.t.Fatal(err)
 		}
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		stop()
 		s.Resume()
 		if got := l.list(); !slices.Equal(got, []int{0, 2}) {
@@ -135,7 +135,7 @@ func TestTicksAreNotDroppedToMakeRoom(t *testing.T) {
 			return s.SetMailbox(genserver.Mailbox{Len: 2, Policy: genserver.DropOldest})
 		})
 		s.Pause()
-		pass(2 * time.Second)
+		elapse(2 * time.Second)
 		for n := range 5 {
 			if err := genserver.Cast(w.t.Context(), w.nodes["a"], "srv", "put", 10+n); err != nil {
 				w.t.Fatal(err)

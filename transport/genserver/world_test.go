@@ -178,12 +178,12 @@ func took(t *testing.T, start time.Time, d time.Duration) {
 	}
 }
 
-// pass sleeps for d of the bubble's fake time.
-func pass(d time.Duration) { <-time.After(d) }
+// elapse waits for d on the fake clock of a synctest bubble.
+func elapse(d time.Duration) { <-time.After(d) }
 
 // settle waits until in-flight messages have been delivered and handled.
 func settle() {
-	pass(time.Millisecond)
+	elapse(time.Millisecond)
 	synctest.Wait()
 }
 
