@@ -2,11 +2,16 @@ package membership_test
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/codec"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/message"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // withClockAhead runs a test on n1, n2 and n3, where the clock of n3 is an hour ahead. To
@@ -68,5 +73,41 @@ func TestNodeRejoinsAfterClockIsSetBack(t *testing.T) {
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 		elapse(time.Minute)
 		w.WaitAgree()
+	})
+}
+
+// All nodes of a bubble share one clock, so the test sends the acks of a skewed n2 itself.
+func TestClockSkewIsReportedUntilItEnds(t *testing.T) {
+	ring(t, 2, func(w *world) {
+		elapse(5 * time.Second) // n1 has compared the clocks, and does so again only after a minute
+		ack := func(skew time.Duration) {
+			now := time.Now()
+			m := &message.Probe{Body: &liveness.Ack{}, Asked: uint64(now.Unix()), Time: uint64(now.Add(skew).Unix())}
+			data, err := codec.AppendMessage(nil, m)
+			w.ok("encode", err)
+			w.ok("cast", genserver.Cast(w.Context(), w.Node("n2").Kernel(), membership.GossipName+"@n1", membership.GossipEvent, data))
+			elapse(time.Second)
+		}
+		wantEvents := func(want ...membership.EventKind) {
+			w.Helper()
+			got := events(w.Node("n1"), membership.Drifted, membership.InTime)
+			same := func(e membership.Event, kind membership.EventKind) bool { return e.Kind == kind && e.Node == "n2" }
+			if !slices.EqualFunc(got, want, same) {
+				w.Fatalf("got the events %+v, want %v for n2", got, want)
+			}
+		}
+
+		ack(time.Minute)
+		wantEvents()
+		ack(61 * time.Second)
+		ack(31 * time.Second)
+		wantEvents(membership.Drifted)
+		ack(30 * time.Second)
+		wantEvents(membership.Drifted, membership.InTime)
+
+		// The next real ack ends this skew.
+		ack(-61 * time.Second)
+		elapse(time.Minute)
+		wantEvents(membership.Drifted, membership.InTime, membership.Drifted, membership.InTime)
 	})
 }

@@ -70,3 +70,60 @@ func TestReportDiscardedEmitsOneEvent(t *testing.T) {
 		}
 	})
 }
+
+func TestStoreOutageHasOnePairOfEvents(t *testing.T) {
+	ring(t, 1, func(w *world) {
+		n := w.Node("n1")
+		steps := []struct {
+			kind, cause string
+			want        membership.EventKind // empty for no event
+		}{
+			{"cart", "", ""},
+			{"cart", "refused", membership.StoreFailed},
+			{"cart", "timeout", ""},
+			{"room", "refused", ""},
+			{"cart", "", ""}, // room still fails
+			{"room", "", membership.StoreRecovered},
+			{"room", "disk full", membership.StoreFailed},
+		}
+		var want []membership.Event
+		same := func(a, b membership.Event) bool { return a.Kind == b.Kind && a.Node == b.Node && a.Why == b.Why }
+		for i, step := range steps {
+			n.ReportStoreFault(step.kind, step.cause)
+			if step.want != "" {
+				want = append(want, membership.Event{Kind: step.want, Node: "n1", Why: step.cause})
+			}
+			if got := events(n, membership.StoreFailed, membership.StoreRecovered); !slices.EqualFunc(got, want, same) {
+				w.Fatalf("after step %d, got the events %+v, want %+v", i, got, want)
+			}
+		}
+	})
+}
+
+func TestCensusListsHostsAndSilentMembers(t *testing.T) {
+	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 4, func(w *world) {
+		carts := []membership.EntityStats{{Kind: "cart", Active: 2}}
+		for _, id := range []string{"n2", "n3"} {
+			w.Node(id).ReportEntities(func() membership.EntityStats { return carts[0] })
+		}
+		o := operator(w.T, w.Network(), transport.RoleObserver, w.Node("n1"))
+		check := func(want ...membership.MemberEntities) {
+			w.Helper()
+			same := func(a, b membership.MemberEntities) bool {
+				return a.Node == b.Node && slices.Equal(a.Kinds, b.Kinds) && (a.Error == "") == (b.Error == "")
+			}
+			if got, err := o.Census(w.Context()); err != nil || !slices.EqualFunc(got, want, same) {
+				w.Errorf("Census() = %+v, %v, want %+v", got, err, want)
+			}
+		}
+
+		// n1 and n4 host nothing.
+		n2 := membership.MemberEntities{Node: "n2", Kinds: carts}
+		n3 := membership.MemberEntities{Node: "n3", Kinds: carts}
+		check(n2, n3)
+
+		// n4 is not down yet, and might have started a host.
+		w.Partition("n4")
+		check(n2, n3, membership.MemberEntities{Node: "n4", Error: "any reason"})
+	})
+}

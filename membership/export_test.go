@@ -14,3 +14,9 @@ func (c *Cluster) Waiting() int {
 	defer c.inbox.mu.Unlock()
 	return len(c.inbox.work)
 }
+
+// The server and the event that receive gossip messages.
+const (
+	GossipName  = gossipName
+	GossipEvent = saidEvent
+)

@@ -1,10 +1,15 @@
 package membership_test
 
 import (
+	"errors"
+	"io"
+	"log/slog"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
 // In the JavaScript library, the next change by a removed node restores that node, and
@@ -149,5 +154,40 @@ func TestRemovedNodesCanLeave(t *testing.T) {
 		)
 		w.wantRing("n3", "n3")
 		w.wantRing("n1 n2", "n1", "n2")
+	})
+}
+
+// The seed search has no caller, so its error reaches the program through the logger.
+func TestRemovedNodeCannotRejoinThroughItsSeed(t *testing.T) {
+	var logged atomic.Bool
+	options := &slog.HandlerOptions{Level: slog.LevelError, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if err, ok := a.Value.Any().(error); ok && errors.Is(err, membership.ErrRemoved) {
+			logged.Store(true)
+		}
+		return a
+	}}
+	config := func(c *membership.Config) {
+		noDisk(c)
+		if c.ID == "n3" {
+			c.Join = []string{"n1:7022"}
+			c.Logger = slog.New(slog.NewTextHandler(io.Discard, options))
+		}
+	}
+	bubble(t, clustertest.Config{Node: config}, 3, func(w *world) {
+		w.Kill("n3")
+		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
+		w.wantRing("n1 n2", "n1", "n2")
+
+		back := w.Restart("n3")
+		elapse(time.Minute)
+		if !logged.Load() {
+			w.Error("n3 logged no error that wraps ErrRemoved")
+		}
+		if err := back.CheckRouting(); !errors.Is(err, membership.ErrOut) {
+			w.Errorf("CheckRouting() = %v, want ErrOut", err)
+		}
+
+		w.meet("n3", "n1")
+		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 	})
 }

@@ -475,3 +475,42 @@ func (n beforeDial) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.call()
 	return n.Network.Dial(ctx, addr)
 }
+
+func TestSuspectReplacesOnlyABrokenLink(t *testing.T) {
+	tests := []struct {
+		name         string
+		cut, suspect bool
+		via          string
+		linksEnded   int
+	}{
+		{name: "healthy link", suspect: true},
+		{name: "broken link", cut: true, suspect: true, via: "c", linksEnded: 1},
+		{name: "keepalives alone take longer", cut: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			triangle(t, nil, func(w *world, a, b *transport.Kernel) {
+				settle()
+				if tt.cut {
+					w.net.Cut("a", "b")
+				}
+
+				began := time.Now()
+				a.Suspect("unknown") // does nothing
+				b.Suspect("a")       // does nothing, because b has no Config.Relay
+				if tt.suspect {
+					a.Suspect("b")
+				}
+				if took := time.Since(began); took != 0 {
+					w.t.Errorf("Suspect blocked for %v", took)
+				}
+
+				elapse(4 * time.Second) // the silence must last 3.5 times Relay.After
+				wantVia(w, a, "b", tt.via)
+				if got := w.seen("a", transport.LinkDown); len(got) != tt.linksEnded {
+					w.t.Errorf("got the LinkDown events %+v, want %d", got, tt.linksEnded)
+				}
+			})
+		})
+	}
+}
