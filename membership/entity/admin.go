@@ -40,7 +40,8 @@ type Admin struct {
 
 // A Snapshot is the committed state of one key.
 type Snapshot struct {
-	// Host is the ID of the key's owner. It is empty if the state was read without a host of the kind.
+	// Host is the ID of the key's owner. It is empty if the state was read without a host of the
+	// kind.
 	Host string
 
 	// Active reports whether the entity has a running server.
@@ -84,8 +85,8 @@ type Pending struct {
 	// Created is the time at which the message was sent, or for which the alarm is scheduled.
 	Created time.Time
 
-	// Attempts counts the failed deliveries. In store mode it also counts one while a host holds the
-	// row, and every claim if the Store is not a [LeaseStore].
+	// Attempts counts the failed deliveries. In store mode it also counts one while a host holds
+	// the row, and every claim if the Store is not a [LeaseStore].
 	Attempts int
 
 	// Error is the start of the last failure, if the store keeps it or a running host remembers it.
@@ -98,8 +99,9 @@ type Pending struct {
 	// Postponed reports whether it waits because its handler has returned a [RetryAfter].
 	Postponed bool
 
-	// Status is "waiting", "running", "failed", "blocked", "postponed", "crashed" or "parked". In memory mode,
-	// a run shows after a second. It is empty if a host of an earlier release has listed the row.
+	// Status is "waiting", "running", "failed", "blocked", "postponed", "crashed" or "parked". In
+	// memory mode, a run shows after a second. It is empty if a host of an earlier release has
+	// listed the row.
 	Status string
 }
 

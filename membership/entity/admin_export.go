@@ -25,30 +25,35 @@ type Exported struct {
 	// Kind and Key identify the entity, or the receiver of the message.
 	Kind, Key string
 
-	// State is the key's state as [CBOR], or nil if it has none. For an import, it may be any state of an [Admin].
+	// State is the key's state as [CBOR], or nil if it has none. For an import, it may be any state
+	// of an [Admin].
 	State any
 
-	// IDs holds the key's request IDs with their replies, and the data on which the [Tx.ID] of its alarms depends. It is
-	// opaque, and may be empty. A key with many request IDs has several values, each with the same State.
+	// IDs holds the key's request IDs with their replies, and the data on which the [Tx.ID] of its
+	// alarms depends. It is opaque, and may be empty. A key with many request IDs has several
+	// values, each with the same State.
 	IDs []byte
 
-	// Message is a pending message, or empty for a key. It is opaque, and valid only for this Kind and Key.
+	// Message is a pending message, or empty for a key. It is opaque, and valid only for this Kind
+	// and Key.
 	Message []byte
 }
 
 // ExportOptions customizes [Admin.Export].
 type ExportOptions struct {
-	// Pending adds the request IDs, and the waiting, delayed and parked messages. The kinds with Handlers must be
-	// paused, and their Store must be a [BulkStore]. All their hosts must answer.
+	// Pending adds the request IDs, and the waiting, delayed and parked messages. The kinds with
+	// Handlers must be paused, and their Store must be a [BulkStore]. All their hosts must answer.
 	// The default exports only states.
 	Pending bool
 
-	// Wait limits the time for which Pending waits for the running handlers of a kind. The default is 1 minute.
+	// Wait limits the time for which Pending waits for the running handlers of a kind. The default
+	// is 1 minute.
 	Wait time.Duration
 
-	// All ends the export with [ErrIncomplete] if the store of a kind also has the states, or with Pending the
-	// messages, of a kind that is not exported. If it cannot tell, as without a BulkStore, an export that is
-	// otherwise complete ends with [errors.ErrUnsupported]. The default is false.
+	// All ends the export with [ErrIncomplete] if the store of a kind also has the states, or with
+	// Pending the messages, of a kind that is not exported. If it cannot tell, as without a
+	// BulkStore, an export that is otherwise complete ends with [errors.ErrUnsupported]. The
+	// default is false.
 	All bool
 }
 

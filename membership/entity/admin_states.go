@@ -100,12 +100,13 @@ type ImportOptions struct {
 
 // Imported is the result of [Admin.Import] for one key.
 type Imported struct {
-	// Written reports whether the state was written. If it is false and Err is nil, the key had that
-	// state already.
+	// Written reports whether the state was written. If it is false and Err is nil, the key had
+	// that state already.
 	Written bool
 
-	// Err wraps [ErrExists] if the key has kept another state. It wraps [ErrBadState], [ErrStateTooLarge]
-	// or [ErrKey] if the item was refused. Any other error is a failure that a later import may not have.
+	// Err wraps [ErrExists] if the key has kept another state. It wraps [ErrBadState],
+	// [ErrStateTooLarge] or [ErrKey] if the item was refused. Any other error is a failure that a
+	// later import may not have.
 	Err error
 }
 

@@ -14,20 +14,22 @@ import (
 type BulkStore interface {
 	Store
 
-	// ReadRecords returns a page of the records of all kinds, including deleted keys, in no particular
-	// order. Pass an empty cursor for the first page, and then each returned next, until that is empty.
-	// The store bounds the size of a page. Deleting the rows of a page does not invalidate its cursor.
+	// ReadRecords returns a page of the records of all kinds, including deleted keys, in no
+	// particular order. Pass an empty cursor for the first page, and then each returned next, until
+	// that is empty. The store bounds the size of a page. Deleting the rows of a page does not
+	// invalidate its cursor.
 	ReadRecords(ctx context.Context, cursor string) (page []StoredRecord, next string, err error)
 
 	// ReadQueue is like ReadRecords for all messages and alarms, whether or not they are due.
 	ReadQueue(ctx context.Context, cursor string) (page []Message, next string, err error)
 
-	// WriteRows durably stores each row with exactly the given fields, and replaces a row that has its
-	// kind and key, or its ID. It derives the ID of an alarm. No row occurs twice. After an error, any
-	// of the rows may have been written.
+	// WriteRows durably stores each row with exactly the given fields, and replaces a row that has
+	// its kind and key, or its ID. It derives the ID of an alarm. No row occurs twice. After an
+	// error, any of the rows may have been written.
 	WriteRows(ctx context.Context, rows Rows) error
 
-	// DeleteRows removes rows that ReadRecords and ReadQueue have returned, together with their versions.
+	// DeleteRows removes rows that ReadRecords and ReadQueue have returned, together with their
+	// versions.
 	DeleteRows(ctx context.Context, rows Rows) error
 }
 
@@ -47,11 +49,11 @@ type StoredRecord struct {
 
 	Record
 
-	// Deleted is the time of the last write, if that was a Commit of an empty state. Operators purge
-	// deleted keys by it. Otherwise, or if the store does not keep it, it is the zero time.
+	// Deleted is the time of the last write, if that was a Commit of an empty state. Operators
+	// purge deleted keys by it. Otherwise, or if the store does not keep it, it is the zero time.
 	Deleted time.Time
 
-	// Document is the key's document in a [DocumentStore], or empty if it has none. WriteRows enables
-	// documents when it first meets one.
+	// Document is the key's document in a [DocumentStore], or empty if it has none. WriteRows
+	// enables documents when it first meets one.
 	Document []byte
 }

@@ -10,8 +10,8 @@ import (
 // A DelayedLister is a [TxStore] that can list its delayed messages, for [Admin.Delayed]. The stores of
 // this module implement it.
 type DelayedLister interface {
-	// Delayed returns up to limit messages to a kind whose scheduled time has not come, in the order of
-	// Created, which is that time. It lists no alarms, and changes nothing.
+	// Delayed returns up to limit messages to a kind whose scheduled time has not come, in the
+	// order of Created, which is that time. It lists no alarms, and changes nothing.
 	Delayed(ctx context.Context, kind string, limit int) ([]Message, error)
 }
 

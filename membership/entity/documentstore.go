@@ -19,13 +19,13 @@ var ErrDocument = protocol.ErrDocument
 type DocumentStore interface {
 	TxStore
 
-	// EnableDocuments creates the table of documents unless it exists, and checks that the store can
-	// write it. It must have succeeded before a commit sets a document. Several processes may call it at
-	// the same time. The error wraps [ErrStore] if a later call may succeed.
+	// EnableDocuments creates the table of documents unless it exists, and checks that the store
+	// can write it. It must have succeeded before a commit sets a document. Several processes may
+	// call it at the same time. The error wraps [ErrStore] if a later call may succeed.
 	EnableDocuments(ctx context.Context) error
 
-	// ScanDocuments is like [Scanner.Scan] for the documents of a kind, including those whose keys are
-	// deleted or have no record. It returns none if the table does not exist.
+	// ScanDocuments is like [Scanner.Scan] for the documents of a kind, including those whose keys
+	// are deleted or have no record. It returns none if the table does not exist.
 	ScanDocuments(ctx context.Context, kind, cursor string, limit int) (page []Document, next string, err error)
 }
 
@@ -35,7 +35,7 @@ type Document struct {
 	// Key is the entity's key.
 	Key string
 
-	// JSON is the document. The database may have changed its spacing, the order of its members, and
-	// the notation of its strings and numbers.
+	// JSON is the document. The database may have changed its spacing, the order of its members,
+	// and the notation of its strings and numbers.
 	JSON []byte
 }

@@ -18,9 +18,9 @@ import (
 // as Enqueue does. [Method.SendAt] needs that. A wrapper that translates rows, as by encrypting their
 // bodies, must translate the messages of every Enqueuer too.
 type Enqueuer interface {
-	// Enqueue adds m, which needs a Method and an ID that is not in the queue. It sets Attempts to 0, and
-	// Created and Due to the later of m.Due and the store's time. Until then, Backlog and Pending omit the
-	// message. Enqueue does not retain m.Body.
+	// Enqueue adds m, which needs a Method and an ID that is not in the queue. It sets Attempts to
+	// 0, and Created and Due to the later of m.Due and the store's time. Until then, Backlog and
+	// Pending omit the message. Enqueue does not retain m.Body.
 	Enqueue(ctx context.Context, m Message) error
 }
 
@@ -28,7 +28,8 @@ type Enqueuer interface {
 type BulkEnqueuer interface {
 	Enqueuer
 
-	// EnqueueMany is like Enqueue for each message, in one transaction. It adds none if one is invalid.
+	// EnqueueMany is like Enqueue for each message, in one transaction. It adds none if one is
+	// invalid.
 	EnqueueMany(ctx context.Context, messages []Message) error
 }
 
@@ -38,9 +39,9 @@ type TxEnqueuer interface {
 	// The methods of BulkEnqueuer use a transaction of their own.
 	BulkEnqueuer
 
-	// InTx returns an Enqueuer that writes in tx, which is a transaction on the store's database. That
-	// Enqueuer fails with [ErrConfig] unless tx has a method Commit: a message that was written through a
-	// pool would survive a rollback.
+	// InTx returns an Enqueuer that writes in tx, which is a transaction on the store's database.
+	// That Enqueuer fails with [ErrConfig] unless tx has a method Commit: a message that was
+	// written through a pool would survive a rollback.
 	InTx(tx Execer) Enqueuer
 }
 

@@ -40,24 +40,25 @@ type Kind[S any] struct {
 	// an earlier type, and fails unless it fits that. The next update saves the result.
 	// Upgrade must depend only on its arguments, and may run concurrently for different keys.
 	//
-	// If Upgrade fails, calls fail with [ErrBadState] and the state is kept, so return the
-	// error of decode: the state may be that of a newer program. To repair a key, return a new
-	// state for that key only. The default refuses every state that does not fit if the kind
-	// has Handlers, and otherwise drops the unknown fields with a warning. See also [UnknownFields].
+	// If Upgrade fails, calls fail with [ErrBadState] and the state is kept, so return the error of
+	// decode: the state may be that of a newer program. To repair a key, return a new state for
+	// that key only. The default refuses every state that does not fit if the kind has Handlers,
+	// and otherwise drops the unknown fields with a warning. See also [UnknownFields].
 	//
-	// Upgrade also gets a state in which all fields that S lacks are zero. Then decode accepts only a
-	// type that has one of them, and if Upgrade declines the state, the fields are dropped. A pointer, a
-	// map or a slice is zero only if it is nil.
+	// Upgrade also gets a state in which all fields that S lacks are zero. Then decode accepts only
+	// a type that has one of them, and if Upgrade declines the state, the fields are dropped. A
+	// pointer, a map or a slice is zero only if it is nil.
 	Upgrade func(key string, decode func(old any) error) (S, error)
 
-	// Document derives a value from a state, which the Store keeps as JSON for the application's queries. It
-	// commits with the state, and is written only if it has changed. A key has none if the value encodes as
-	// null, or if it has no state. Document must be fast, depend only on the state, and not change it. It
-	// may run concurrently for different keys. After adding or changing it, run [Admin.Rewrite].
+	// Document derives a value from a state, which the Store keeps as JSON for the application's
+	// queries. It commits with the state, and is written only if it has changed. A key has none if
+	// the value encodes as null, or if it has no state. Document must be fast, depend only on the
+	// state, and not change it. It may run concurrently for different keys. After adding or
+	// changing it, run [Admin.Rewrite].
 	//
-	// Package encoding/json encodes the value, in up to [MaxStateSize] bytes. If that fails, or the database
-	// rejects the document, the update fails with [ErrDocument]. Document needs Handlers and a
-	// [DocumentStore]. The default is no documents.
+	// Package encoding/json encodes the value, in up to [MaxStateSize] bytes. If that fails, or the
+	// database rejects the document, the update fails with [ErrDocument]. Document needs Handlers
+	// and a [DocumentStore]. The default is no documents.
 	Document func(state *S) any
 
 	// Init registers event handlers and timers that belong to one activation. It runs at
@@ -96,22 +97,22 @@ type Kind[S any] struct {
 	// have sent from a host in memory mode. The default is 16,384.
 	MaxQueue int
 
-	// MaxDeliveries limits the handlers of messages and alarms that run on a host at the same time. At
-	// the limit, keys take turns. Waiting for a turn is neither an attempt nor a part of the handler's
-	// time, and delays no call. By default only MaxActive limits these handlers, and a host takes alarms
-	// and stored messages for half as many keys at a time, but at least 512.
+	// MaxDeliveries limits the handlers of messages and alarms that run on a host at the same time.
+	// At the limit, keys take turns. Waiting for a turn is neither an attempt nor a part of the
+	// handler's time, and delays no call. By default only MaxActive limits these handlers, and a
+	// host takes alarms and stored messages for half as many keys at a time, but at least 512.
 	MaxDeliveries int
 
-	// MaxRate limits the handlers of messages and alarms that start per second in the whole cluster,
-	// including repetitions. Each ready host gets the part of the rate that equals its part of the keys,
-	// and spaces its runs evenly. So a single key gets only its host's part. Waiting is as for
-	// MaxDeliveries. The default, 0, means no limit.
+	// MaxRate limits the handlers of messages and alarms that start per second in the whole
+	// cluster, including repetitions. Each ready host gets the part of the rate that equals its
+	// part of the keys, and spaces its runs evenly. So a single key gets only its host's part.
+	// Waiting is as for MaxDeliveries. The default, 0, means no limit.
 	MaxRate float64
 
-	// MaxAttempts limits the attempts of each message to the kind, and of each alarm; see [Tx.Attempt].
-	// One that has failed so often, with an error or a panic, is parked: it stays in the queue, and
-	// runs again only after [Admin.Retry]. A parked alarm also ends when its time changes. In store mode
-	// the Store must be a [LeaseStore]. The default, 0, means no limit.
+	// MaxAttempts limits the attempts of each message to the kind, and of each alarm; see
+	// [Tx.Attempt]. One that has failed so often, with an error or a panic, is parked: it stays in
+	// the queue, and runs again only after [Admin.Retry]. A parked alarm also ends when its time
+	// changes. In store mode the Store must be a [LeaseStore]. The default, 0, means no limit.
 	MaxAttempts int
 
 	// Pinned lists keys that their owner keeps active without any call, and that never
@@ -129,14 +130,15 @@ type Kind[S any] struct {
 	// Store, if not nil, selects store mode. The default is memory mode.
 	Store Store
 
-	// StoreTimeout limits one read of the Store, and one write unless its caller has a later deadline.
-	// A Store that needs half as long for each operation counts as failing. Raise it for a database that
-	// is slow but healthy; a host that is cut off from the database then keeps its keys longer. It may
-	// be up to an hour. The default is 10 seconds.
+	// StoreTimeout limits one read of the Store, and one write unless its caller has a later
+	// deadline. A Store that needs half as long for each operation counts as failing. Raise it for
+	// a database that is slow but healthy; a host that is cut off from the database then keeps its
+	// keys longer. It may be up to an hour. The default is 10 seconds.
 	StoreTimeout time.Duration
 
-	// KeepRequests is how long after its commit a key recognizes the ID of a [Method.CallWithID], by the
-	// clocks of the hosts. A shorter time also applies to the IDs that are stored. The default is 24 hours.
+	// KeepRequests is how long after its commit a key recognizes the ID of a [Method.CallWithID],
+	// by the clocks of the hosts. A shorter time also applies to the IDs that are stored. The
+	// default is 24 hours.
 	KeepRequests time.Duration
 
 	// DormantAfterCall stops an entity's server after every call. Use it in tests to find
@@ -156,11 +158,12 @@ type Kind[S any] struct {
 	// Timeout limits each run of a handler, from its start, and may be up to 30 days. The handler's
 	// context ends then, or at its caller's deadline if that is earlier. A planned move of its key
 	// lets a running handler finish. In memory mode the whole key waits for that, and in store mode
-	// only its other messages and alarms do. A call without a deadline waits for Timeout plus the node's
-	// CallTimeout. Init and timer functions are limited only by HangTimeout.
+	// only its other messages and alarms do. A call without a deadline waits for Timeout plus the
+	// node's CallTimeout. Init and timer functions are limited only by HangTimeout.
 	//
-	// By default, a message or an alarm gets a minute, or HangTimeout if that is longer. A call gets
-	// the time until its deadline, or else the node's CallTimeout, and delays a move by at most 5 seconds.
+	// By default, a message or an alarm gets a minute, or HangTimeout if that is longer. A call
+	// gets the time until its deadline, or else the node's CallTimeout, and delays a move by at
+	// most 5 seconds.
 	Timeout time.Duration
 
 	// HangTimeout is how long a handler may run after its context has ended, and a timer function
@@ -256,12 +259,32 @@ func (k *Kind[S]) options() (options, error) {
 	return o, nil
 }
 
+// validate returns the first fault of k, whose store has the capabilities s.
 func (k *Kind[S]) validate(s *capabilities) error {
 	switch {
 	case k.Init == nil && len(k.Handlers) == 0:
 		return fmt.Errorf("%w: Init is nil, and Handlers is empty", ErrConfig)
 	case len(k.Handlers) > 0 && k.Store != nil && s.tx.err != nil:
 		return fmt.Errorf("%w: Handlers need a TxStore, such as that of pgstore.NewTx, but Store is a %T", ErrConfig, k.Store)
+	}
+	if err := k.validateLimits(); err != nil {
+		return err
+	}
+
+	for _, key := range k.Pinned {
+		if err := CheckKey(key); err != nil {
+			return fmt.Errorf("%w: Pinned: %w", ErrConfig, err)
+		}
+	}
+	if err := protocol.CheckName("kind", k.Name); err != nil {
+		return err
+	}
+	return cmp.Or(k.validateHandlers(), k.validateDocument(s))
+}
+
+// validateLimits checks the range of each duration and limit.
+func (k *Kind[S]) validateLimits() error {
+	switch {
 	case min(k.Idle, k.Expire) < 0:
 		return fmt.Errorf("%w: Idle or Expire is negative", ErrConfig)
 	case k.Timeout < 0 || k.Timeout > protocol.MaxTimeout:
@@ -279,15 +302,7 @@ func (k *Kind[S]) validate(s *capabilities) error {
 	case k.MaxState > MaxStateSize:
 		return fmt.Errorf("%w: MaxState of %d exceeds the limit of %d", ErrConfig, k.MaxState, MaxStateSize)
 	}
-	for _, key := range k.Pinned {
-		if err := CheckKey(key); err != nil {
-			return fmt.Errorf("%w: Pinned: %w", ErrConfig, err)
-		}
-	}
-	if err := protocol.CheckName("kind", k.Name); err != nil {
-		return err
-	}
-	return cmp.Or(k.validateHandlers(), k.validateDocument(s))
+	return nil
 }
 
 func (k *Kind[S]) validateHandlers() error {

@@ -21,9 +21,10 @@ type Method[Req, Rep any] struct {
 	// Name identifies the method within its kind. It has the same form as Kind.Name.
 	Name string
 
-	// SharesIDs is the Name of the method that this one replaces, or of the first in a line of successors. An ID of
-	// [Method.CallWithID] that either has committed then fails at the other with [ErrRequestID], so a request takes
-	// effect once while callers switch. Set it before the first call. By default an ID belongs to one method.
+	// SharesIDs is the Name of the method that this one replaces, or of the first in a line of
+	// successors. An ID of [Method.CallWithID] that either has committed then fails at the other
+	// with [ErrRequestID], so a request takes effect once while callers switch. Set it before the
+	// first call. By default an ID belongs to one method.
 	SharesIDs string
 }
 

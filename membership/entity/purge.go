@@ -13,9 +13,10 @@ import (
 // version that its Commit gives a key must exceed every version that the key had before a purge. The
 // stores of this module implement it, and use the time in microseconds.
 type Purger interface {
-	// Purge examines a page of a kind's records, and counts those that it removes. It removes a record only
-	// if the key has no alarm, and its last write was a Commit of an empty state, more than age ago by the
-	// store's clock. The check and the removal are atomic. It may skip a record that is being changed.
+	// Purge examines a page of a kind's records, and counts those that it removes. It removes a
+	// record only if the key has no alarm, and its last write was a Commit of an empty state, more
+	// than age ago by the store's clock. The check and the removal are atomic. It may skip a record
+	// that is being changed.
 	//
 	// Cursors work as in [Scanner.Scan]. After an error, the page may have been purged.
 	Purge(ctx context.Context, kind, cursor string, age time.Duration) (purged int, next string, err error)
@@ -23,11 +24,12 @@ type Purger interface {
 
 // PurgeOptions customizes [Admin.Purge].
 type PurgeOptions struct {
-	// OlderThan is the time for which a key must have been deleted. It is at least an hour, and no delay
-	// or clock error may come close to it. The default is 7 days.
+	// OlderThan is the time for which a key must have been deleted. It is at least an hour, and no
+	// delay or clock error may come close to it. The default is 7 days.
 	OlderThan time.Duration
 
-	// Progress is called after each batch, with the number of keys purged so far. The default is none.
+	// Progress is called after each batch, with the number of keys purged so far. The default is
+	// none.
 	Progress func(purged int)
 }
 

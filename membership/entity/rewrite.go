@@ -22,11 +22,12 @@ const rewriteTimeout = 30 * time.Second
 
 // RewriteOptions customizes [Admin.Rewrite].
 type RewriteOptions struct {
-	// Batch limits the keys that are rewritten at the same time, up to [MaxAdminRows]. The default is 200.
+	// Batch limits the keys that are rewritten at the same time, up to [MaxAdminRows]. The default
+	// is 200.
 	Batch int
 
-	// Resume continues an earlier rewrite from its Rewritten.Resume. Do not resume across a rollback. The
-	// default starts at the beginning.
+	// Resume continues an earlier rewrite from its Rewritten.Resume. Do not resume across a
+	// rollback. The default starts at the beginning.
 	Resume string
 
 	// Progress is called after each batch, and while a batch waits. The default is none.
@@ -41,17 +42,19 @@ type Rewritten struct {
 	// Keys counts the states that were examined.
 	Keys int
 
-	// Upgraded counts the states that were converted by Kind.Upgrade. It omits those that a call converted first.
+	// Upgraded counts the states that were converted by Kind.Upgrade. It omits those that a call
+	// converted first.
 	Upgraded int
 
 	// Failed counts the keys that could not be rewritten, and are unchanged.
 	Failed int
 
-	// Waiting is the reason that the present batch is repeated, such as a key with a slow handler, or nil.
+	// Waiting is the reason that the present batch is repeated, such as a key with a slow handler,
+	// or nil.
 	Waiting error
 
-	// Resume continues the rewrite from this point. It is empty at the end, and in memory mode, where a
-	// rewrite starts again and skips the converted states.
+	// Resume continues the rewrite from this point. It is empty at the end, and in memory mode,
+	// where a rewrite starts again and skips the converted states.
 	Resume string
 }
 

@@ -21,7 +21,8 @@ import (
 // Its methods are like those of [Admin]. The error wraps [ErrNoHost] if the store has no trace of the kind,
 // and [ErrConfig] if the store is sealed.
 type StoreAdmin struct {
-	// Store must be a [Scanner]. For the methods that concern the queue, it must be a [TxStore] and a [QueueAdmin].
+	// Store must be a [Scanner]. For the methods that concern the queue, it must be a [TxStore] and
+	// a [QueueAdmin].
 	Store Store
 }
 

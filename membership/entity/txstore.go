@@ -65,18 +65,20 @@ type VersionFetcher interface {
 type LeaseStore interface {
 	TxStore
 
-	// Upcoming returns the first rows of each kind that match q, all in the order of Due, and the store's
-	// time. It changes nothing. The cost must not grow with the rows that are due before q.From or after
-	// q.Within. A node polls all its idle kinds that have the same Store with one call, twice a second.
+	// Upcoming returns the first rows of each kind that match q, all in the order of Due, and the
+	// store's time. It changes nothing. The cost must not grow with the rows that are due before
+	// q.From or after q.Within. A node polls all its idle kinds that have the same Store with one
+	// call, twice a second.
 	Upcoming(ctx context.Context, q QueueQuery) (rows []QueueEntry, now time.Time, err error)
 
-	// Reschedule applies each change whose row exists and meets its conditions, and returns those rows
-	// with their new values, in no particular order. It may skip a row that another transaction is
-	// changing. Each change names a different row. After an error, any of them may have been applied.
+	// Reschedule applies each change whose row exists and meets its conditions, and returns those
+	// rows with their new values, in no particular order. It may skip a row that another
+	// transaction is changing. Each change names a different row. After an error, any of them may
+	// have been applied.
 	Reschedule(ctx context.Context, changes []QueueChange) ([]Message, error)
 
-	// Kinds returns the kinds that have rows in the queue, in no particular order. The cost must not
-	// grow with the number of rows of a kind.
+	// Kinds returns the kinds that have rows in the queue, in no particular order. The cost must
+	// not grow with the number of rows of a kind.
 	Kinds(ctx context.Context) ([]string, error)
 }
 
@@ -139,9 +141,10 @@ type QueueChange struct {
 	// WithBody requests the row's Body in the result, which otherwise omits it.
 	WithBody bool
 
-	// Mark, if positive, rounds the new Due up to the next time that is Mark microseconds past a whole
-	// second. It is below 1,000,000. Hosts use it to tell a lease that has expired in a crash from a
-	// backoff. With a store that ignores it, a crash counts as an attempt of every row that the host held.
+	// Mark, if positive, rounds the new Due up to the next time that is Mark microseconds past a
+	// whole second. It is below 1,000,000. Hosts use it to tell a lease that has expired in a crash
+	// from a backoff. With a store that ignores it, a crash counts as an attempt of every row that
+	// the host held.
 	Mark int
 }
 
@@ -228,8 +231,8 @@ type Message struct {
 	// Due is the time from which Claim returns the row.
 	Due time.Time
 
-	// Attempts is the number of times that Claim has returned the row. With a [LeaseStore], it counts
-	// the attempts that have failed, plus one while a host holds the row.
+	// Attempts is the number of times that Claim has returned the row. With a [LeaseStore], it
+	// counts the attempts that have failed, plus one while a host holds the row.
 	Attempts int
 }
 
@@ -298,11 +301,12 @@ type QueueEditor interface {
 	// Has reports whether the row with the given ID exists, and belongs to kind.
 	Has(ctx context.Context, kind, id string) (bool, error)
 
-	// RetryFailed is like Retry for each message and late alarm of a kind whose Attempts is positive, and
-	// counts them. It may skip a row that another transaction is changing. After an error, any of the rows
-	// may have been changed.
+	// RetryFailed is like Retry for each message and late alarm of a kind whose Attempts is
+	// positive, and counts them. It may skip a row that another transaction is changing. After an
+	// error, any of the rows may have been changed.
 	RetryFailed(ctx context.Context, kind string) (int, error)
 
-	// DropMessages is like Drop for each message to a key, and counts them. It keeps the key's alarm.
+	// DropMessages is like Drop for each message to a key, and counts them. It keeps the key's
+	// alarm.
 	DropMessages(ctx context.Context, kind, key string) (int, error)
 }

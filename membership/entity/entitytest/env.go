@@ -28,16 +28,17 @@ type Kind interface {
 
 // A Config customizes an [Env]. [Start] uses the zero Config.
 type Config struct {
-	// Strict runs every method, view and alarm twice and discards the first run, as a conflict or
-	// a crash can. It also makes each entity dormant after every call. The test fails if the two
-	// runs differ in their state, reply, messages or error, or if saving a state loses a field. An
-	// effect outside the transaction happens twice, and a handler's time limit doubles. If a handler
-	// takes time, its two runs may differ only in times and durations. The default is false.
+	// Strict runs every method, view and alarm twice and discards the first run, as a conflict or a
+	// crash can. It also makes each entity dormant after every call. The test fails if the two runs
+	// differ in their state, reply, messages or error, or if saving a state loses a field. An
+	// effect outside the transaction happens twice, and a handler's time limit doubles. If a
+	// handler takes time, its two runs may differ only in times and durations. The default is
+	// false.
 	Strict bool
 
 	// Random lists the handlers whose runs may differ under Strict, such as those that draw random
-	// numbers. Each is "kind.method" or "kind.view", or "kind.alarm" for a kind's alarms. They still
-	// run twice. The default is none.
+	// numbers. Each is "kind.method" or "kind.view", or "kind.alarm" for a kind's alarms. They
+	// still run twice. The default is none.
 	Random []string
 
 	// AllowFailures lets messages and alarms fail. They are repeated after their backoff, as the

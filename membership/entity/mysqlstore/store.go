@@ -17,23 +17,23 @@ import (
 
 // A Config customizes a [Store]. The zero value selects the defaults.
 type Config struct {
-	// Table is the name of the table of states, and the prefix of the other names. It has 1 to 53 lowercase
-	// ASCII letters, digits and underscores, and does not start with a digit. The tables are in the database
-	// that the data source name selects. The default is "clusterluck_entities".
+	// Table is the name of the table of states, and the prefix of the other names. It has 1 to 53
+	// lowercase ASCII letters, digits and underscores, and does not start with a digit. The tables
+	// are in the database that the data source name selects. The default is "clusterluck_entities".
 	Table string
 
-	// MaxConns limits the connections that the store uses at the same time for each shard, apart from up
-	// to 6 while statements wait for locks or replies. A quarter of them, and at least one, are for writes. It must
-	// be at least 2. The default is 16.
+	// MaxConns limits the connections that the store uses at the same time for each shard, apart
+	// from up to 6 while statements wait for locks or replies. A quarter of them, and at least one,
+	// are for writes. It must be at least 2. The default is 16.
 	MaxConns int
 
-	// ConnectTimeout limits one attempt to open a connection. An attempt continues after its caller has given
-	// up, so that a later call finds the connection open. The default is 1 minute.
+	// ConnectTimeout limits one attempt to open a connection. An attempt continues after its caller
+	// has given up, so that a later call finds the connection open. The default is 1 minute.
 	ConnectTimeout time.Duration
 
 	// AllowReadOnly makes [New] accept existing tables that it can only read, because of the user's
-	// privileges or of read_only. Set it only for the source of [entity.CopyStore], since a replica may
-	// be stale. The default is false.
+	// privileges or of read_only. Set it only for the source of [entity.CopyStore], since a replica
+	// may be stale. The default is false.
 	AllowReadOnly bool
 }
 

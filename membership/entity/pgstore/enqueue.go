@@ -184,6 +184,7 @@ func (s *TxStore) awaitEnqueues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	writers := func() ([]string, error) {
 		return sqlbase.QueryAll(ctx, s.pool, sqlbase.ScanValue[string], `SELECT virtualtransaction FROM pg_locks
 			WHERE relation = to_regclass($1) AND mode = 'RowExclusiveLock'
@@ -195,6 +196,8 @@ func (s *TxStore) awaitEnqueues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Wait only for the transactions of the first reading. A busy queue always has newer ones.
 	for len(open) > 0 {
 		select {
 		case <-time.After(interval):

@@ -86,7 +86,8 @@ func (w *lockWatch) watch() {
 	})
 }
 
-// search returns a lock that blocks the writers of a table, or nil. A request that waits does so too.
+// search returns a lock that blocks the writers of a table, or nil. A lock that is only requested
+// counts too, because later writers queue behind it.
 func (w *lockWatch) search(t table) *sqlbase.LockError {
 	query := `SELECT suffix FROM unnest(ARRAY['', '_queue', '_docs', '_requests']) AS suffix
 		JOIN pg_locks ON relation = to_regclass(format('%I.%I', $1::text, $2::text || suffix))
@@ -101,7 +102,10 @@ func (w *lockWatch) search(t table) *sqlbase.LockError {
 	return t.lockError(suffix, nil)
 }
 
-// blame turns a lock timeout into a [sqlbase.LockError]. That would make a constructor repeat its statement.
+// blame turns a lock timeout into a [sqlbase.LockError].
+//
+// It does not while the store's constructor runs. Package sqlbase repeats a statement that fails with a
+// LockError, so the constructor would keep waiting for the lock. endStart names the table instead.
 func (w *lockWatch) blame(err error) error {
 	t := w.table.Load()
 	if !w.open.Load() || sqlState(err) != lockNotAvailable || sqlbase.AsLock(err) != nil {

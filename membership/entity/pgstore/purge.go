@@ -63,6 +63,7 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 	if err != nil {
 		return nil, "", fmt.Errorf("invalid cursor %.80q", cursor)
 	}
+
 	if cursor == "" { // an operator may add the index while the store is open
 		if err := s.findIndex(ctx); err != nil {
 			return nil, "", err
@@ -72,12 +73,16 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 	if s.indexed.Load() {
 		query = s.sql.deletedOfKind
 	}
+
 	type row struct {
 		id      string
 		deleted bool
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.deleted) }
 	rows, err := sqlbase.QueryAll(ctx, s.pool, scan, query, blob(after), blob([]byte(kind)), sqlbase.BulkRows)
+
+	// The rows include live keys, so that the cursor also advances through a page without a deleted
+	// one.
 	for _, r := range rows {
 		if r.deleted {
 			ids = append(ids, r.id)

@@ -58,6 +58,7 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 	if err != nil {
 		return nil, "", wrap("scan", err)
 	}
+
 	if cursor == "" { // an operator may add the index while the store is open
 		if err := s.findIndex(ctx); err != nil {
 			return nil, "", wrap("scan", err)
@@ -67,6 +68,7 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 	if s.indexed.Load() {
 		query = s.sql.scanKind
 	}
+
 	type row struct {
 		id, key, state []byte
 		last           bool // of the examined rows, although the table may have more
@@ -74,10 +76,13 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 	rows, err := sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.id, &r.key, &r.state, &r.last)
 	}, query, blob(after), blob([]byte(kind)), limit, sqlbase.PageBytes)
+
+	// The scan continues after a row that has reached any limit, even if the page is empty.
 	size := 0
 	for _, r := range rows {
 		if len(r.state) > 0 {
-			page, size = append(page, entity.Entry{Key: string(r.key), State: r.state}), size+len(r.key)+len(r.state)
+			page = append(page, entity.Entry{Key: string(r.key), State: r.state})
+			size += len(r.key) + len(r.state)
 		}
 		if r.last || len(page) == limit || size >= sqlbase.PageBytes {
 			next = hex.EncodeToString(r.id)

@@ -49,12 +49,15 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch
 	return w.pool, w
 }
 
+// inTransaction calls f in a transaction, unless s is already in one. Begin is the format of its
+// first statement, such as beginStatement.
 func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func() error) error {
 	if s.InTransaction {
 		return f()
 	}
 	s.InTransaction = true
 	defer func() { s.InTransaction = false }()
+
 	_, err := s.Conn.ExecContext(ctx, fmt.Sprintf(begin, s.DB.StatementLimit().Milliseconds()))
 	if err == nil {
 		err = f()
@@ -68,6 +71,7 @@ func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func
 		}
 		return err
 	}
+
 	if _, err = s.Conn.ExecContext(ctx, `COMMIT`); err != nil && sqlState(err) == "" {
 		discard(s.Conn) // the transaction may still be open
 	}

@@ -16,6 +16,9 @@ import (
 
 const idLen = 32
 
+// keepMeta replaces the length of the meta for a Swap, which leaves the stored meta as it is.
+const keepMeta = -1
+
 // errMissingRow reports that an upsert expected a version of a row that does not exist.
 var errMissingRow = errors.New("a row is missing")
 
@@ -43,17 +46,23 @@ func newCommitStatements(t table, intended string) (s commitStatements) {
 	return s
 }
 
+// commitStatement returns the SQL for a batch with the given parts.
 func commitStatement(t table, intended string, parts commitParts) string {
-	fill, params := filler(t), 10
+	fill := filler(t)
+	params := 10 // nine for the function, and the tag that intended checks
 	nextParam := func() string {
 		params++
 		return "$" + strconv.Itoa(params)
 	}
+
 	commit := fill(`SELECT * FROM {commit}($1, {rows}, $6::text::json, $7::text::json, $8::text::json, $9::text::json)
 		WHERE `+intended) + ` AND ` + t.requireBound("_commit_v1")
 	if parts&withDocuments != 0 {
 		commit += ` AND ` + t.requireBound(documentsFunction) + fill(` AND {write_docs}(written, `+nextParam()+`::bytea)`)
 	}
+
+	// The function does not write these rows. The same statement inserts them, only for the writes
+	// that the function lists as written.
 	var inserts string
 	if parts&withDelayed != 0 {
 		inserts += `, delayed AS (
@@ -88,76 +97,99 @@ func (s *statements) swapArgs(batch []*sqlbase.Write) []any {
 	r, keys := newRows(batch), array(nil)
 	for _, w := range batch {
 		var kind, key string
-		if w.Old == 0 {
+		if w.Old == 0 { // only a new row needs its names
 			kind, key = w.Kind, w.Key
 		}
 		r.add(w, len(kind))
-		r.data, keys = append(append(r.data, kind...), key...), keys.add(len(key))
+		r.data = append(append(r.data, kind...), key...)
+		keys = keys.add(len(key))
 	}
 	return append(r.args(), keys.String(), s.tag)
 }
 
 // commit is the writeFunc of a TxStore. schema.sql describes the arguments.
 func (s *statements) commit(conn *sql.Conn, batch []*sqlbase.Write, stalled bool) error {
-	// A plain statement locks its tables before it can set a lock timeout. During a REINDEX of the queue,
+	// A lone write may use a plain statement instead of the function, but not behind an overdue batch:
+	// a plain statement locks its tables before it can set a lock timeout. During a REINDEX of the queue,
 	// such statements would occupy every connection, and block the writes that do not use the queue.
 	if len(batch) == 1 && !stalled {
 		if statement, args := s.lone(batch[0]); statement != "" {
 			return queryLone(conn, batch[0], statement, args)
 		}
 	}
+
 	r := newRows(batch)
-	var fresh, consumed, sent, alarms, documents, delayed, requests objects
+	var lists commitLists
 	for i, w := range batch {
-		n := i + 1
 		if w.Swap {
-			r.add(w, -1)
+			r.add(w, keepMeta)
 		} else {
 			r.add(w, len(w.Meta))
 			r.data = append(r.data, w.Meta...)
 		}
-		switch {
-		case w.OmitRecord:
-			fresh.add(n, w.Kind, w.Key, `,"omit":true`)
-		case w.Old == 0:
-			fresh.add(n, w.Kind, w.Key, ``)
-		}
-		for _, id := range w.Consume {
-			consumed.add(n, w.Kind, w.Key, `,"id":"%s"`, id)
-		}
-		for _, m := range w.Send {
-			const message = `,"id":"%s","method":"\\x%x","body":"\\x%x"`
-			if m.Due.IsZero() {
-				sent.add(n, m.Kind, m.Key, message, m.ID, m.Method, m.Body)
-			} else {
-				delayed.add(n, m.Kind, m.Key, message+`,"sender":"\\x%x","due":"%s"`, m.ID, m.Method, m.Body, w.ID[:], alarmText(m.Due))
-			}
-		}
-		requests.addRequests(w.ID[:], w.Requests)
-		if w.SetDocument {
-			documents.addDocument(w.ID[:], w.Kind, w.Key, w.Document)
-		}
-		if w.SetAlarm && w.Alarm.IsZero() {
-			alarms.add(n, "", "", `,"id":"%x"`, w.ID[:])
-		} else if w.SetAlarm {
-			alarms.add(n, w.Kind, w.Key, `,"id":"%x","due":"%s"`, w.ID[:], alarmText(w.Alarm))
-		}
+		lists.add(i+1, w) // SQL arrays start at 1
 	}
-	args := append(r.args(), fresh.arg(), consumed.arg(), sent.arg(), alarms.arg(), s.tag)
+	args := append(r.args(), lists.fresh.arg(), lists.consumed.arg(), lists.sent.arg(), lists.alarms.arg(), s.tag)
+
+	// The optional lists select the statement, and follow in the order of commitParts.
 	var parts commitParts
-	if len(documents) > 0 {
+	if len(lists.documents) > 0 {
 		parts |= withDocuments
-		args = append(args, documents.bytes())
+		args = append(args, lists.documents.bytes())
 	}
-	if len(delayed) > 0 {
+	if len(lists.delayed) > 0 {
 		parts |= withDelayed
-		args = append(args, delayed.arg())
+		args = append(args, lists.delayed.arg())
 	}
-	if len(requests) > 0 {
+	if len(lists.requests) > 0 {
 		parts |= withRequests
-		args = append(args, requests.arg())
+		args = append(args, lists.requests.arg())
 	}
 	return query(conn, batch, s.commitMany[parts], args)
+}
+
+// commitLists holds the JSON arguments of a batch of commits: its changes other than states and metas.
+type commitLists struct {
+	fresh    objects // the keys that must have no row yet
+	consumed objects // the messages to delete
+	sent     objects // the messages to insert, except the delayed ones
+	alarms   objects // the alarms to set or delete
+
+	documents, delayed, requests objects // see commitParts
+}
+
+// add appends the changes of w, which is write n of its batch.
+func (l *commitLists) add(n int, w *sqlbase.Write) {
+	switch {
+	case w.OmitRecord:
+		l.fresh.add(n, w.Kind, w.Key, `,"omit":true`)
+	case w.Old == 0:
+		l.fresh.add(n, w.Kind, w.Key, ``)
+	}
+
+	for _, id := range w.Consume {
+		l.consumed.add(n, w.Kind, w.Key, `,"id":"%s"`, id)
+	}
+	for _, m := range w.Send {
+		const message = `,"id":"%s","method":"\\x%x","body":"\\x%x"`
+		if m.Due.IsZero() {
+			l.sent.add(n, m.Kind, m.Key, message, m.ID, m.Method, m.Body)
+		} else {
+			l.delayed.add(n, m.Kind, m.Key, message+`,"sender":"\\x%x","due":"%s"`, m.ID, m.Method, m.Body, w.ID[:], alarmText(m.Due))
+		}
+	}
+
+	l.requests.addRequests(w.ID[:], w.Requests)
+	if w.SetDocument {
+		l.documents.addDocument(w.ID[:], w.Kind, w.Key, w.Document)
+	}
+
+	// An alarm without a time is deleted.
+	if w.SetAlarm && w.Alarm.IsZero() {
+		l.alarms.add(n, "", "", `,"id":"%x"`, w.ID[:])
+	} else if w.SetAlarm {
+		l.alarms.add(n, w.Kind, w.Key, `,"id":"%x","due":"%s"`, w.ID[:], alarmText(w.Alarm))
+	}
 }
 
 // outgrowsFunction reports whether w has rows that no function writes: request IDs, or a delayed message.
@@ -173,6 +205,7 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 		return err
 	}
 	defer result.Close()
+
 	var written []byte
 	var first uint64
 	for result.Next() {
@@ -187,8 +220,11 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 	if first == 0 {
 		return errors.New("the statement returned no result")
 	}
+
+	// A write that is not listed keeps the version 0, which the batcher reports as a conflict.
+	compareID := func(w *sqlbase.Write, id []byte) int { return bytes.Compare(w.ID[:], id) }
 	for id := range slices.Chunk(written, idLen) {
-		if i, ok := slices.BinarySearchFunc(batch, id, func(w *sqlbase.Write, id []byte) int { return bytes.Compare(w.ID[:], id) }); ok {
+		if i, ok := slices.BinarySearchFunc(batch, id, compareID); ok {
 			w := batch[i]
 			w.Version = w.Old + 1
 			if w.Old == 0 && !w.Swap {
@@ -214,9 +250,12 @@ func newRows(batch []*sqlbase.Write) *rows {
 	return &rows{data: make([]byte, 0, size)}
 }
 
+// add appends the ID and the state of w. Extra is the length of the field that the caller appends next.
 func (r *rows) add(w *sqlbase.Write, extra int) {
 	r.olds = strconv.AppendUint(append(r.olds, ','), w.Old, 10)
-	r.starts, r.states, r.extra = r.starts.add(len(r.data)+1), r.states.add(len(w.State)), r.extra.add(extra)
+	r.starts = r.starts.add(len(r.data) + 1) // SQL offsets start at 1
+	r.states = r.states.add(len(w.State))
+	r.extra = r.extra.add(extra)
 	r.data = append(append(r.data, w.ID[:]...), w.State...)
 }
 

@@ -406,6 +406,8 @@ func checkScan(ctx context.Context, store interface {
 	entity.Store
 	entity.Scanner
 }) error {
+	// Each key also has a deleted neighbor, and a namesake in another kind. A scan must return
+	// neither.
 	want := map[string][]byte{"": {1}, "a\x00": {2}, "a\x00\xff": {3}}
 	for i := range 20 {
 		want[strconv.Itoa(i)] = noise(1 + i%2*(maxState-1))
@@ -416,9 +418,12 @@ func checkScan(ctx context.Context, store interface {
 			return err
 		}
 	}
+
 	if _, _, err := store.Scan(ctx, "kind", "", 0); err == nil {
 		return errors.New("got no error from Scan with a limit of 0")
 	}
+
+	// At any page size, a scan returns each key exactly once.
 	for _, limit := range []int{1, 7, len(want), math.MaxInt} {
 		left := maps.Clone(want)
 		for cursor, pages := "", 0; pages == 0 || cursor != ""; pages++ {

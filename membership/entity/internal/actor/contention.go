@@ -31,6 +31,7 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 			return false, err
 		}
 	}
+
 	epoch, separated := a.pool.config.Tasks.Contention()
 	if separated && fromMemory { // it has no lease, so it must yield to the jobs that have one
 		return a.prepareUpdate(ctx, commit.Latest)
@@ -106,27 +107,33 @@ func (a *Activation) fenceUpdates(ctx context.Context) error {
 }
 
 // prepareUpdate is like prepare for a call that may write, among separated replicas. It turns the call back
-// while one of them runs a message or an alarm of the key.
+// while one of them, the holder, runs a message or an alarm of the key.
 func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
 	tasks, c := a.pool.config.Tasks, &a.contention
 	if c.slow {
-		// That run is likely to lose its commit. An update that built on it would fail too, and its next attempt
-		// would wait behind the key's next job.
+		// The previous call was slow, so it is likely to lose its commit. An update that built on it would
+		// fail too, and its next attempt would wait behind the key's next job.
 		need = commit.Latest
 	}
 	if c.refused {
 		// The holder replaces the state, which is therefore worth loading only after its turn.
-		if err := tasks.AdmitUpdate(ctx, a.key, false); err != nil {
+		const newlyLoaded = false
+		if err := tasks.AdmitUpdate(ctx, a.key, newlyLoaded); err != nil {
 			return false, err
 		}
 		need = commit.Latest
 	}
+
 	loaded, err = a.prepare(ctx, need)
 	if err != nil {
 		return loaded, err
 	}
-	// A key without a state has no version that the holder could have changed.
-	err = tasks.AdmitUpdate(ctx, a.key, !c.admitted || !a.HasState())
+
+	// A state that was loaded after the holder's fenceUpdates would commit, and waste the holder's run.
+	// So a newly loaded state needs a new read of the leases. A key without a state always does,
+	// because it has no version that the holder could have changed.
+	newlyLoaded := !c.admitted || !a.HasState()
+	err = tasks.AdmitUpdate(ctx, a.key, newlyLoaded)
 	c.admitted = err == nil
 	c.refused = err != nil
 	return loaded, err

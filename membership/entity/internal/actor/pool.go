@@ -150,12 +150,16 @@ func (p *Pool) HandleActivate(ctx context.Context, from genserver.From, rawKey [
 	if err := protocol.CheckKey(key); err != nil {
 		return protocol.Outcome{}, err
 	}
+
 	release, ok := p.waiters.admit(key, p.config.Table.Available(key), p.config.MaxQueue)
 	if !ok {
 		p.refused.Add(1)
 		text := fmt.Sprintf("calls waiting for activation exceed their share of the limit of %d", p.config.MaxQueue)
 		return protocol.Outcome{Code: protocol.CodeOf(transport.ErrOverload), Text: text}, nil
 	}
+
+	// The activation can wait for a handoff or for Kind.Init, which must not block the host's
+	// server.
 	return genserver.Async(ctx, from, func(ctx context.Context) (protocol.Outcome, error) {
 		defer release()
 		switch a, err := p.activate(ctx, key, ctx); {
@@ -249,6 +253,8 @@ func (p *Pool) tryActivate(key string, caller context.Context) (_ *Activation, c
 		case a != nil:
 			return a, changed, nil
 		}
+
+		// The host is at MaxActive, so another entity must stop first.
 		var stopped <-chan struct{}
 		if victim := p.victimLocked(); victim != nil {
 			stopped = p.evictLocked(victim)
@@ -284,7 +290,7 @@ func (p *Pool) acquireLocked(key string, caller context.Context) (a *Activation,
 		return nil, changed, err
 	}
 	p.addLocked(a)
-	a.begin(work{caller: caller}, false)
+	a.begin(work{caller: caller})
 	return a, changed, nil
 }
 

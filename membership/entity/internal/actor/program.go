@@ -25,7 +25,8 @@ type Instance interface {
 	// Init runs Kind.Init.
 	Init(ctx context.Context) error
 
-	// Decode replaces the state with the value that data encodes, or the zero value if data is empty.
+	// Decode replaces the state with the value that data encodes, or the zero value if data is
+	// empty.
 	Decode(data []byte) error
 
 	// Encode appends the encoding of the state, which is never empty.
@@ -34,12 +35,12 @@ type Instance interface {
 	// IsZero reports whether data is the encoding of the zero state.
 	IsZero(data []byte) bool
 
-	// AppendAlarms appends the time of each of the kind's alarms. If exists is false, the key has no
-	// state.
+	// AppendAlarms appends the time of each of the kind's alarms. If exists is false, the key has
+	// no state.
 	AppendAlarms(dst []store.AlarmTime, exists bool) []store.AlarmTime
 
-	// Document returns the document of an encoded state, which is empty for none, or nil if the kind has
-	// no documents.
+	// Document returns the document of an encoded state, which is empty for none, or nil if the
+	// kind has no documents.
 	Document(encoded []byte) (*store.Document, error)
 }
 

@@ -45,7 +45,8 @@ type Host struct {
 	Profile *hotkeys.Profile
 	Pause   *pause.Switch // nil for a kind without handlers
 
-	// StoreID and Format describe the store. They are zero unless the kind has both a store and handlers.
+	// StoreID and Format describe the store. They are zero unless the kind has both a store and
+	// handlers.
 	StoreID string
 	Format  *store.Format
 

@@ -59,8 +59,8 @@ type Request struct {
 	Local  bool   `cbor:"6,keyasint,omitempty"` // it was forwarded, and concerns the receiver's own hosts
 	Reader string `cbor:"7,keyasint,omitempty"` // the one node that uses the store's queue
 
-	// JSON is the request of a call, for a host that converts it by the handler's type. Body then holds
-	// the conversion without a type, for the other hosts.
+	// JSON is the request of a call, for a host that converts it by the handler's type. Body then
+	// holds the conversion without a type, for the other hosts.
 	JSON []byte `cbor:"8,keyasint,omitempty"`
 
 	States    []NewState `cbor:"9,keyasint,omitempty"` // with distinct keys

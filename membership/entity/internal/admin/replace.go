@@ -23,25 +23,28 @@ const maxWriters = 128
 
 // A Program is the kind's user code, applied to the states and requests of an operator.
 type Program interface {
-	// StateFromJSON returns the encoding of a state that is given as JSON, which is an edit of base unless that is
-	// empty. If strict is set, a field that the state's type lacks is an error even if the kind would drop it.
+	// StateFromJSON returns the encoding of a state that is given as JSON, which is an edit of base
+	// unless that is empty. If strict is set, a field that the state's type lacks is an error even
+	// if the kind would drop it.
 	StateFromJSON(key string, json, base []byte, strict bool) ([]byte, error)
 
-	// CheckState returns the time of each of the kind's alarms for a state, which is empty for none. It
-	// fails if the kind cannot read the state, or could not save it.
+	// CheckState returns the time of each of the kind's alarms for a state, which is empty for
+	// none. It fails if the kind cannot read the state, or could not save it.
 	CheckState(key string, state []byte) ([]store.AlarmTime, error)
 
-	// DocumentOf returns the document of a state, which is empty for none, or nil if the kind has no documents.
+	// DocumentOf returns the document of a state, which is empty for none, or nil if the kind has
+	// no documents.
 	DocumentOf(key string, state []byte) (*store.Document, error)
 
-	// NeedsUpgrade reports whether only Kind.Upgrade can read a state. It fails if that cannot either.
+	// NeedsUpgrade reports whether only Kind.Upgrade can read a state. It fails if that cannot
+	// either.
 	NeedsUpgrade(key string, state []byte) (bool, error)
 
 	// Schema describes the form in which the kind saves its states.
 	Schema() Schema
 
-	// RequestFromJSON returns the encoding of a request that is given as JSON. It reports false if the
-	// type of the handler's request is not known.
+	// RequestFromJSON returns the encoding of a request that is given as JSON. It reports false if
+	// the type of the handler's request is not known.
 	RequestFromJSON(handler string, json []byte) (request []byte, known bool, err error)
 }
 

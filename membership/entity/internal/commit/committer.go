@@ -17,8 +17,8 @@ var ErrRevoked = errors.New("the activation was killed")
 
 // A Mode opens the committers of a host.
 type Mode interface {
-	// Open returns the committer of an activation, with the state and the encoded dedup.Meta that the
-	// host holds in memory.
+	// Open returns the committer of an activation, with the state and the encoded dedup.Meta that
+	// the host holds in memory.
 	Open(key, state, meta string, a Activation) Committer
 
 	// Durable reports whether a state outlives its activation without the host's table.
@@ -27,40 +27,43 @@ type Mode interface {
 	// Shared reports whether separated replicas can write the host's keys at any time.
 	Shared() bool
 
-	// MayBeShared is like Shared, and also expects a separated replica that the host has yet to notice.
+	// MayBeShared is like Shared, and also expects a separated replica that the host has yet to
+	// notice.
 	MayBeShared() bool
 
-	// Doubt records that the store may differ from any state that the host has loaded; see [Committer.Doubted].
+	// Doubt records that the store may differ from any state that the host has loaded; see
+	// [Committer.Doubted].
 	Doubt()
 }
 
 // A Committer loads and commits the state of one activation. Only the entity's goroutine may call
 // it, except for CheckVersion, State, Meta, Revoke and Abort.
 type Committer interface {
-	// Admit returns an error if the invocation of a method, a view or an alarm may not run now. It also
-	// returns the time that the reply will probably be held.
+	// Admit returns an error if the invocation of a method, a view or an alarm may not run now. It
+	// also returns the time that the reply will probably be held.
 	Admit(ctx context.Context, inv *protocol.Invocation) (flow.Estimate, error)
 
-	// Load returns the committed state, unless the activation's own copy is fresh enough. If stale is
-	// set, the activation has no valid copy.
+	// Load returns the committed state, unless the activation's own copy is fresh enough. If stale
+	// is set, the activation has no valid copy.
 	Load(ctx context.Context, need Freshness, stale bool) (s Snapshot, loaded bool, err error)
 
-	// Doubted reports whether the host has found a reason to doubt the state since it was read. The next
-	// handler then needs the [Latest] one.
+	// Doubted reports whether the host has found a reason to doubt the state since it was read. The
+	// next handler then needs the [Latest] one.
 	Doubted() bool
 
-	// CheckVersion reads the stored version. If another process has written the key, it invalidates the
-	// activation, whose state is then doubted. A read that fails changes nothing.
+	// CheckVersion reads the stored version. If another process has written the key, it invalidates
+	// the activation, whose state is then doubted. A read that fails changes nothing.
 	CheckVersion(ctx context.Context)
 
-	// Schedule sets the alarms of the committed state, if they differ from the stored ones, as after a change to
-	// the program. No commit may be in flight.
+	// Schedule sets the alarms of the committed state, if they differ from the stored ones, as
+	// after a change to the program. No commit may be in flight.
 	Schedule(ctx context.Context, s Snapshot) error
 
 	// Idle reports whether no reply is waiting for a commit.
 	Idle() bool
 
-	// RepairDocument is like Schedule for s.Document. After ErrDocument, the loaded state is still usable.
+	// RepairDocument is like Schedule for s.Document. After ErrDocument, the loaded state is still
+	// usable.
 	RepairDocument(ctx context.Context, s Snapshot) error
 
 	// Deduplicate sets r.Repeated and r.Result if the invocation of r has already taken effect.
@@ -76,11 +79,12 @@ type Committer interface {
 	// Fence writes s again, and returns its new version.
 	Fence(ctx context.Context, s Snapshot) (version uint64, err error)
 
-	// Replace commits s without a run, after Load, even if that could not read the metadata. It keeps the
-	// receipts, adds the request IDs of an export, and ends the backoff of the alarm.
+	// Replace commits s without a run, after Load, even if that could not read the metadata. It
+	// keeps the receipts, adds the request IDs of an export, and ends the backoff of the alarm.
 	Replace(ctx context.Context, s Snapshot, exported *dedup.Meta) error
 
-	// Delete is like Replace for a snapshot without a state. It leaves no data in the replies of request IDs.
+	// Delete is like Replace for a snapshot without a state. It leaves no data in the replies of
+	// request IDs.
 	Delete(ctx context.Context, s Snapshot) error
 
 	// Erase is like Delete. It leaves no reply at all, and no error of the alarm.
@@ -89,8 +93,8 @@ type Committer interface {
 	// Wait blocks until no reply is held.
 	Wait()
 
-	// Remember keeps the state of an activation that is ending, for a [Guessed] load by the next one.
-	// It must follow Wait, and state must be that of the last Load or Commit.
+	// Remember keeps the state of an activation that is ending, for a [Guessed] load by the next
+	// one. It must follow Wait, and state must be that of the last Load or Commit.
 	Remember(state []byte)
 
 	// State returns the committed state if that is kept in memory, and otherwise "".
@@ -102,8 +106,9 @@ type Committer interface {
 	// Revoke refuses all further commits. A write that has begun may still take effect.
 	Revoke()
 
-	// Abort records the failure of a delivery whose run will never reach Commit. It reports whether no
-	// earlier attempt of the invocation can take effect either, so that the failure may be its answer.
+	// Abort records the failure of a delivery whose run will never reach Commit. It reports whether
+	// no earlier attempt of the invocation can take effect either, so that the failure may be its
+	// answer.
 	Abort(inv protocol.Invocation, failure protocol.Result) (settled bool)
 }
 
@@ -135,7 +140,8 @@ type Alarms interface {
 	Reset(key string, at store.AlarmTime)
 }
 
-// A Freshness is the state that a handler needs in store mode.
+// A Freshness is the state that a handler needs in store mode. The values are in order of
+// strictness, and those up to Uncommitted let a handler run while a commit is in flight.
 type Freshness int
 
 const (
@@ -179,8 +185,8 @@ type Run struct {
 	// Reply holds the result, and the caller of a run whose reply may be held.
 	Reply
 
-	// Snapshot is the state after the run. If Changed is set, the committer may keep the slice until
-	// the next change.
+	// Snapshot is the state after the run. If Changed is set, the committer may keep the slice
+	// until the next change.
 	Snapshot
 
 	Messages []store.Message
@@ -207,7 +213,8 @@ type Reply struct {
 	Result  protocol.Result
 	Changed bool // the run changed the state
 
-	// Took is the duration of the handler, if it is that of a message, an alarm, or a method in store mode.
+	// Took is the duration of the handler, if it is that of a message, an alarm, or a method in
+	// store mode.
 	Took time.Duration
 
 	// For a poll, Seen is that of the invocation, and StateHash is the hash of the observed state.

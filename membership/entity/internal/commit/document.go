@@ -38,8 +38,8 @@ func (c *storeCommitter) RepairDocument(ctx context.Context, s Snapshot) error {
 	return err
 }
 
-// sealDocumentLocked decides whether a group writes its last document, and records that in the meta.
-func (c *storeCommitter) sealDocumentLocked(g *group) {
+// finalizeDocumentLocked decides whether a group writes its last document, and records that in the meta.
+func (c *storeCommitter) finalizeDocumentLocked(g *group) {
 	doc := g.last.Document
 	if doc == nil {
 		return

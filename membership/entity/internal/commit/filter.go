@@ -26,11 +26,12 @@ type nameFilter struct {
 	generation uint64
 }
 
-// A coverage is the names of one key for which a [nameFilter] has every row. The zero value has none.
+// A coverage is the range of names in which a [nameFilter] has every row of one key. The key reads its
+// rows in the order of their names, so the range starts at the first. The zero value is empty.
 type coverage struct {
-	generation uint64
-	through    []byte // the last name
-	all        bool
+	generation uint64 // of the filter
+	through    []byte // the last name of the range
+	all        bool   // the range has no end
 }
 
 // current returns c, or an empty coverage if the filter has started over.

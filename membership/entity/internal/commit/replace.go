@@ -76,7 +76,7 @@ func (c *storeCommitter) replace(ctx context.Context, g group) error {
 	g.write = true
 	g.ranAlarm = true // as after a run, the alarm's row is written again
 	c.mu.Lock()
-	c.sealLocked(&g)
+	c.finalizeLocked(&g)
 	c.mu.Unlock()
 	return c.commitGroup(ctx, &g)
 }

@@ -49,7 +49,8 @@ type InStore struct {
 	// Writers describes the other processes that write the host's keys.
 	Writers Writers
 
-	// LeasedAt returns a time at which the row of a scheduler's task still existed, or the zero time.
+	// LeasedAt returns a time at which the row of a scheduler's task still existed, or the zero
+	// time.
 	LeasedAt func(task uint64) time.Time
 
 	doubts    atomic.Uint64 // the calls of Doubt
@@ -64,8 +65,9 @@ type Writers interface {
 	// Separated reports whether a separated replica may be serving the same keys.
 	Separated() bool
 
-	// Replica reports whether the node is a replica. A separated one can then start at any time, and write for some
-	// seconds before Separated shows that. Separated never shows one that stops within that time.
+	// Replica reports whether the node is a replica. A separated one can then start at any time,
+	// and write for some seconds before Separated shows that. Separated never shows one that stops
+	// within that time.
 	Replica() bool
 
 	// ForeignWrites returns a number that changes after such processes may have written any key.
@@ -133,7 +135,8 @@ type storeCommitter struct {
 
 	finished, returned bool // see finishJob
 
-	// generation is that of the host's fence before the state was read.
+	// generation is that of the host's store.Fence before the state was read. Once that has changed,
+	// the state may come from another database.
 	generation uint64
 
 	// doubts is the result of countDoubts before the state was read.
@@ -156,11 +159,16 @@ func (c *storeCommitter) Admit(ctx context.Context, inv *protocol.Invocation) (f
 	if inv.Store != "" && inv.Store != c.mode.StoreID {
 		return 0, protocol.ErrOtherStore
 	}
+
+	// This wait blocks the entity's goroutine, so further calls stay in the mailbox.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.next.full() || c.isolatedLocked() {
 		c.progress.Wait()
 	}
+
+	// Only a key with a commit in flight sheds by its latency. An idle one could otherwise never
+	// correct an estimate that is too high.
 	if c.held >= c.mode.MaxHeld || c.flushing && c.latency.Misses(ctx) {
 		return 0, protocol.ErrShed
 	}
@@ -168,6 +176,7 @@ func (c *storeCommitter) Admit(ctx context.Context, inv *protocol.Invocation) (f
 }
 
 func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (Snapshot, bool, error) {
+	// The commit of the overlapping update checks the version in place of a read.
 	if need == Confirmed && c.isUpdating() {
 		need = Uncommitted
 	}
@@ -181,17 +190,18 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 	}
 	c.Wait() // every other case needs the durable state
 
+	// Only the first load may use the dormant record, which any later commit makes obsolete.
 	previous := c.previous
 	c.previous = nil
-	var r store.Record
 	generation := c.mode.Client.Fence.Generation()
-	guessed := need == Guessed && previous != nil && previous.generation == generation && previous.usable(time.Now())
-	// A guess saves only one read, so a doubt about the store is reason enough to read.
-	guessed = guessed && !c.mode.Client.Outcomes.Doubted() && !c.mode.Client.Outcomes.Down()
+	guessed := need == Guessed && c.mayGuess(previous, generation)
+
+	var r store.Record
 	switch {
 	case guessed:
 		r = previous.Record
 	case stale || need >= Confirmed || !c.isUsable(need):
+		// Count before the read, so that a doubt which arises during it still applies afterward.
 		doubts := c.mode.countDoubts()
 		c.outdated.Store(false)
 		var err error
@@ -211,11 +221,21 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 	default:
 		return Snapshot{}, false, nil
 	}
+
 	if generation != c.generation {
 		c.forget(generation)
 	}
 	s, err := c.adopt(r, guessed)
 	return s, err == nil, err
+}
+
+// mayGuess reports whether the record of the key's last activation, which may be nil, can replace a read.
+func (c *storeCommitter) mayGuess(previous *dormantRecord, generation uint64) bool {
+	if previous == nil || previous.generation != generation || !previous.usable(time.Now()) {
+		return false
+	}
+	// A guess saves only one read, so a doubt about the store is reason enough to read.
+	return !c.mode.Client.Outcomes.Doubted() && !c.mode.Client.Outcomes.Down()
 }
 
 func (c *storeCommitter) Doubted() bool {
@@ -315,6 +335,7 @@ func (c *storeCommitter) adopt(r store.Record, guessed bool) (Snapshot, error) {
 	c.version.Store(r.Version)
 	c.alarm = meta.Alarm
 	c.checked = time.Now()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The filter may lack the rows of another writer, or of a commit whose outcome was unknown.
@@ -324,6 +345,7 @@ func (c *storeCommitter) adopt(r store.Record, guessed bool) (Snapshot, error) {
 	c.meta = meta
 	c.broken = err != nil
 	c.guessed = guessed
+
 	s := SnapshotOf(r.State, &meta)
 	if len(s.State) == 0 && s.Alarm == meta.DataExpiry() { // see rowAlarmLocked
 		s.Alarm = 0
@@ -365,6 +387,8 @@ func (c *storeCommitter) Schedule(ctx context.Context, s Snapshot) error {
 		}
 		return nil
 	}
+
+	// An alarm changes only with a commit, so write the same state again.
 	_, err := c.Fence(ctx, s)
 	if errors.Is(err, protocol.ErrUnknownOutcome) { // the state is the same either way
 		return fmt.Errorf("%w: cannot schedule the alarm: %v", protocol.ErrStore, err)

@@ -92,6 +92,7 @@ func (m *Meta) encodeKnown() []byte {
 		size += m.sessions[i].size()
 	}
 	b := append(make([]byte, 0, size), cborMap) // each entry increments the length in b[0]
+
 	if m.Alarm != 0 {
 		b[0]++
 		b = appendInt(append(b, metaAlarm), int64(m.Alarm))
@@ -103,9 +104,9 @@ func (m *Meta) encodeKnown() []byte {
 	if len(m.sessions) > 0 {
 		b[0]++
 		b = appendHead(append(b, metaSessions), cborArray, uint64(len(m.sessions)))
-	}
-	for i := range m.sessions {
-		b = appendSession(b, &m.sessions[i])
+		for i := range m.sessions {
+			b = appendSession(b, &m.sessions[i])
+		}
 	}
 	if len(m.rows.Hashes) > 0 {
 		b[0]++

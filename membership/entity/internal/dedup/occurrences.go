@@ -22,7 +22,8 @@ import (
 type Occurrences struct {
 	_ struct{} `cbor:",toarray"`
 
-	// Fired is the latest time for which an alarm may have run. It has passed even if this host's clock is behind.
+	// Fired is the latest time for which an alarm may have run. It has passed even if this host's
+	// clock is behind.
 	Fired store.AlarmTime
 
 	Salts []Salt

@@ -21,8 +21,8 @@ const claimTime = 5 * time.Second
 type Config struct {
 	Self string // the node's ID
 
-	// MaxRunning limits the turns on this host, and MaxRate those that begin per second on all hosts.
-	// Zero means no limit.
+	// MaxRunning limits the turns on this host, and MaxRate those that begin per second on all
+	// hosts. Zero means no limit.
 	MaxRunning int
 	MaxRate    float64
 

@@ -22,7 +22,8 @@ type Hooks struct {
 	// InMemory reports whether a kind runs, and has no Store of its own.
 	InMemory func(kind string) bool
 
-	// Strict sets Kind.DormantAfterCall, doubles the time limit of handlers, and enables the call of Encoded.
+	// Strict sets Kind.DormantAfterCall, doubles the time limit of handlers, and enables the call
+	// of Encoded.
 	Strict bool
 
 	// Run runs a method, a view or an alarm, and returns its error.
@@ -98,7 +99,8 @@ type Host struct {
 	// Delivering reports whether the host holds a message or an alarm.
 	Delivering func() bool
 
-	// Attended reports whether closing the host would interrupt a watch, or the timers of Kind.Init.
+	// Attended reports whether closing the host would interrupt a watch, or the timers of
+	// Kind.Init.
 	Attended func() bool
 
 	// Encode and Decode convert between a pointer to a state and its stored form.

@@ -79,7 +79,8 @@ type StoreAccess struct {
 
 // A Status is the health of a store, as one host sees it. The zero value is healthy.
 type Status struct {
-	// Fault is the reason that the store cannot be used, as one line of valid UTF-8 of limited length.
+	// Fault is the reason that the store cannot be used, as one line of valid UTF-8 of limited
+	// length.
 	Fault string
 
 	// Withdrawn reports whether the host has given up its keys.
@@ -146,13 +147,17 @@ func (m *Monitor) Status() Status {
 	return m.status
 }
 
+// run alternates between two checks until the host closes. checkAvailability asks whether the store
+// takes writes, and runs only after a sign of trouble. An audit asks whether it is the right store, with
+// the right time. It runs periodically, because operations on a copy of the database succeed.
 func (m *Monitor) run() {
 	for m.host.Life.Err() == nil {
 		if !m.steady() || m.awaitSuspicion() {
-			m.examine()
+			m.checkAvailability()
 		}
 		// On a silent store, an audit would delay the probes.
-		if m.outage == nil && m.contradicted.IsZero() && !time.Now().Before(m.nextAudit) {
+		available := m.outage == nil && m.contradicted.IsZero()
+		if available && !time.Now().Before(m.nextAudit) {
 			m.audit()
 		}
 		m.publish()
@@ -190,6 +195,8 @@ func (m *Monitor) awaitSuspicion() bool {
 		return false
 	case <-time.After(jitter(idleInterval)):
 	}
+
+	// An idle host has no operations that could reveal an outage, so it makes one.
 	if read, wrote := outcomes.TakeSuccesses(); read || wrote {
 		return false
 	}
@@ -206,18 +213,22 @@ func (m *Monitor) probe(run func(context.Context, store.Backend) error) error {
 	return err
 }
 
-// examine finds out whether the store works, and acts on the result. It takes at least probeInterval.
+// checkAvailability finds out whether the store works, and acts on the result. It takes at least
+// probeInterval.
 //
 // Under overload, a probe can time out behind the host's own commits, although those succeed. Withdrawing
 // would only move that load to another host. So any write of the host that succeeds before or during the
 // probe overrides its failure. For the same reason, a store that fails for a few keys does not count as
 // failing.
-func (m *Monitor) examine() {
+func (m *Monitor) checkAvailability() {
 	outcomes := m.store.Client.Outcomes
+
+	// Forget the earlier successes: only a write from now on shows that the store still works.
 	outcomes.TakeSuccesses()
 	if !pause(m.host.Life, probeInterval) {
 		return
 	}
+
 	began := time.Now()
 	var err error
 	if _, wrote := outcomes.TakeSuccesses(); !wrote {

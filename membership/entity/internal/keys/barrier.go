@@ -53,11 +53,11 @@ func (b *barrier) follow(old, p *route.Placement) {
 	maps.DeleteFunc(b.drains, func(id, _ string) bool { return p.Peers[id] == "" })
 	joined := old.Alone && !p.Alone || p.JoinedOlderRing(old) // no survey has covered the other members
 	switch {
-	case len(b.rings) == 0:
+	case len(b.rings) == 0: // no key is settled, so there is nothing to restrict
 	case joined || !p.Ring.Has(b.self) || len(b.rings) == maxUnsettledRings:
-		b.rings = nil
+		b.rings = nil // every new key waits for the next settlement
 	case b.settled() && !gains(b.self, b.rings[0], p.Ring):
-		b.rings[0] = p.Ring
+		b.rings[0] = p.Ring // a host that only loses keys stays settled
 	case p.Ring != old.Ring:
 		b.rings = append(b.rings, p.Ring)
 	}

@@ -33,8 +33,8 @@ type Holder interface {
 	// entitled to more time has ended. It does not block.
 	Deactivate()
 
-	// Preempt follows Deactivate if an operator waits for the key, and withdraws that entitlement. It
-	// does not block, and may be repeated.
+	// Preempt follows Deactivate if an operator waits for the key, and withdraws that entitlement.
+	// It does not block, and may be repeated.
 	Preempt()
 
 	// State returns the committed state that the holder keeps in memory.
@@ -94,7 +94,7 @@ func (t *Table) Available(key string) bool {
 // Peek returns the state that the host holds for key, without counting as a use. It reports false
 // unless the host owns the key, and the key is available.
 func (t *Table) Peek(key string) (state string, active, ok bool) {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.lookupLocked(key)
@@ -131,11 +131,15 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 	case t.seized[key]:
 		return false, nil
 	}
+
+	// The host has the key, so it need not pass the barrier.
 	if e := t.lookupLocked(key); e != nil && !e.tombstone() {
 		e.used = t.now()
 		_, merging := t.holders[e].(*merge)
 		return !e.inFlight && !merging, nil
 	}
+
+	// The key must be created, which is safe only if no other host can hold it.
 	if !t.availableLocked(key) {
 		return false, nil
 	}
@@ -214,6 +218,7 @@ func (t *Table) placeLocked(e *entry) {
 	if e.state == "" && !t.buryLocked(e) {
 		return
 	}
+
 	// An evicted host may have the only copy. Its states stay dormant, because no key has an owner
 	// until it has rejoined.
 	abandoned := t.epoch.Out && !t.epoch.Evicted

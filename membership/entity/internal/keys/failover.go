@@ -43,7 +43,7 @@ func (f *failover) remaining() map[string]uint32 {
 // already down are left to the other hosts, which know for how long. If there are none, their delay
 // starts now.
 func (t *Table) EnableFailover() {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failover.enabled = t.config.FailoverDelay > 0
@@ -77,7 +77,7 @@ func (t *Table) InheritFailover(remaining map[string]uint32) {
 // Awaits reports whether the failover delay of a member is running, or will start when the table
 // sees it down.
 func (t *Table) Awaits(id string) bool {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, live := t.epoch.Peers[id]

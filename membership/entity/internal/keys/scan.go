@@ -13,7 +13,7 @@ import (
 // have the ring with the given fingerprint, and be settled in it, which shows that no other host
 // holds one of its keys. Otherwise the error is ErrMoving. The stream ends early if the ring changes.
 func (t *Table) Scan(fingerprint []byte) (io.Reader, error) {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own := t.epoch.Ring.Fingerprint()

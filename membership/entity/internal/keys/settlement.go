@@ -60,9 +60,8 @@ func (t *Table) Settle(s Settlement, busy map[string]bool, onlyStores bool) bool
 // MayCreate reports whether no other host can hold the state of key in memory. If not, that may
 // change once changed is closed.
 func (t *Table) MayCreate(key string) (ok bool, changed <-chan struct{}) {
-	// Wait for the table to apply the current membership: the node may have just joined a cluster that
-	// has hosts in memory mode.
-	t.Current()
+	// The node may have just joined a cluster that has hosts in memory mode.
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return !t.mode.statesInMemory() || t.barrier.passed(key), t.changed
@@ -70,7 +69,7 @@ func (t *Table) MayCreate(key string) (ok bool, changed <-chan struct{}) {
 
 // Rollout reports whether other hosts may hold states in memory.
 func (t *Table) Rollout() protocol.Rollout {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return protocol.Rollout{Complete: !t.mode.statesInMemory(), Settled: !t.awaitsKeysLocked()}
@@ -83,7 +82,7 @@ func (t *Table) awaitsKeysLocked() bool {
 
 // Status returns the host's reply to the node from, which settles or drains.
 func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status {
-	t.Current()
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.barrier.noteDrain(from, req.Drained)

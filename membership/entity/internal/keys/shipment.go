@@ -23,7 +23,8 @@ type Shipment struct {
 }
 
 // Seal fills s with the next states that are queued for a host, as the batch of the given lane. It
-// reports false if there are none. A lane reuses its shipment, to save allocations.
+// reports false if there are none. A lane is a sequence of batches, with one in flight at a time. It
+// reuses its shipment, to save allocations.
 func (t *Table) Seal(to string, lane int, s *Shipment) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,6 +33,7 @@ func (t *Table) Seal(to string, lane int, s *Shipment) bool {
 	if len(queue) == 0 {
 		return false
 	}
+
 	provisional := queue[len(queue)-1].provisional // a batch has one flag for all its states
 	t.batches++
 	*s = Shipment{to: to, entries: s.entries[:0], Batch: protocol.Batch{
@@ -40,13 +42,15 @@ func (t *Table) Seal(to string, lane int, s *Shipment) bool {
 		Number: t.batches,
 		States: s.Batch.States[:0],
 	}}
+
+	// Take from the end of the queue, where the most recently used states are.
 	now := t.now()
 	for len(queue) > 0 {
 		last := len(queue) - 1
 		e := queue[last]
 		state := protocol.State{Key: e.key, Data: e.state, Age: now - e.used, Meta: fitMeta(e)}
 		state.Backoff = t.config.Alarms.Backoff(e.key)
-		full := s.Size > 0 && s.Size+state.Size() > protocol.BatchBytes
+		full := s.Size > 0 && s.Size+state.Size() > protocol.BatchBytes // one state always fits
 		if full || e.provisional != provisional {
 			break
 		}
@@ -57,6 +61,7 @@ func (t *Table) Seal(to string, lane int, s *Shipment) bool {
 		s.Batch.States = append(s.Batch.States, state)
 		s.Size += state.Size()
 	}
+
 	t.queues[to] = queue
 	if len(queue) == 0 {
 		delete(t.queues, to)
@@ -92,19 +97,23 @@ func (t *Table) Unseal(s *Shipment, reply protocol.HandoffReply) (refused, more 
 // Take adds the states of b that the host owns and is not sending itself, each with the alarm at
 // the same index. It also returns the keys that the host already held, which it merges.
 func (t *Table) Take(b protocol.Batch, alarms []store.AlarmTime) (reply protocol.HandoffReply, duplicates []string) {
-	t.Current()
+	// The sender has seen a new placement. With the previous one, this host would refuse its new
+	// keys.
+	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	reply = protocol.NewHandoffReply(len(b.States))
 	if t.life.Err() != nil {
 		return reply, nil
 	}
+
 	now, provisional := t.now(), b.Provisional()
 	for i, s := range b.States {
 		e := t.entries[s.Key]
 		switch {
 		case !t.ownsLocked(s.Key) || e != nil && e.inFlight:
-			continue
+			continue // the sender keeps the state, and places it again
 		case e == nil:
 			e = t.addLocked(s.Key, s.Data, now-s.Age, provisional)
 			e.meta = s.Meta
@@ -113,12 +122,14 @@ func (t *Table) Take(b protocol.Batch, alarms []store.AlarmTime) (reply protocol
 				t.buryLocked(e)
 			}
 		default:
+			// Both hosts have the key. A tombstone on either side is no second state to report.
 			if s.Data != "" && !e.tombstone() {
 				duplicates = append(duplicates, s.Key)
 			}
 			e.used = max(e.used, now-s.Age)
 			t.addDuplicateLocked(e, duplicate{state: s.Data, meta: s.Meta, alarm: alarms[i], backoff: s.Backoff, provisional: provisional})
 		}
+
 		reply.Take(i)
 		if s.Data != "" {
 			t.counts.MovedIn++

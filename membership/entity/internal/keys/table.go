@@ -46,8 +46,8 @@ type Alarms interface {
 	Set(key string, at store.AlarmTime)
 	Has(key string) bool
 
-	// Backoff returns the retry state of a key's alarm, and Restore is like Set for an alarm that has
-	// arrived with one.
+	// Backoff returns the retry state of a key's alarm, and Restore is like Set for an alarm that
+	// has arrived with one.
 	Backoff(key string) protocol.AlarmBackoff
 	Restore(key string, at store.AlarmTime, b protocol.AlarmBackoff)
 }
@@ -148,6 +148,7 @@ func (t *Table) Apply(p *route.Placement) {
 		return
 	}
 	defer t.notifyLocked()
+
 	t.epoch.Placement = p
 	t.followFailoverLocked(old)
 	if p.Minority && !old.Minority {
@@ -155,8 +156,10 @@ func (t *Table) Apply(p *route.Placement) {
 			t.deactivateLocked(e)
 		}
 	}
+
 	joinedOlderRing := p.JoinedOlderRing(old)
-	if p.ID == old.ID && p.Alone == old.Alone && p.Out == old.Out && p.Evicted == old.Evicted && !joinedOlderRing {
+	sameStanding := p.Alone == old.Alone && p.Out == old.Out && p.Evicted == old.Evicted
+	if p.ID == old.ID && sameStanding && !joinedOlderRing { // the epoch continues
 		return
 	}
 	if joinedOlderRing && time.Since(old.Founded) < newcomerAge {
@@ -195,6 +198,11 @@ func (t *Table) Current() (_ Epoch, changed <-chan struct{}) {
 	}
 }
 
+// awaitMembership is [Table.Current] for a caller that then reads the epoch under the lock. Apply runs
+// on another goroutine, so the table could otherwise answer from a placement that the node has
+// already replaced.
+func (t *Table) awaitMembership() { t.Current() }
+
 // Discard drops the dormant and queued states of a host that has closed, and deactivates the others.
 func (t *Table) Discard() {
 	t.mu.Lock()
@@ -214,7 +222,7 @@ func (t *Table) reassignLocked() {
 		t.held[owner]++
 		stays := owner == t.config.Self && !closing
 		switch {
-		case stays || e.inFlight:
+		case stays || e.inFlight: // Unseal places a state that is in flight
 		case e.held:
 			t.deactivateLocked(e)
 		default:

@@ -42,13 +42,15 @@ type Switch struct {
 	// Records is the backend of store.OwnKind. It is nil in memory mode.
 	Records store.Backend
 
-	// Replica reports that other hosts of the store may be out of reach; see [Lease]. It needs Records.
+	// Replica reports that other hosts of the store may be out of reach; see [Lease]. It needs
+	// Records.
 	Replica bool
 
 	// Resumed is called when a pause ends.
 	Resumed func()
 
-	// Recalled is called when a replica must return the rows that it has not started; see [Recall]. It may be nil.
+	// Recalled is called when a replica must return the rows that it has not started; see [Recall].
+	// It may be nil.
 	Recalled func()
 
 	seen   atomic.Pointer[store.Pause] // by the last read

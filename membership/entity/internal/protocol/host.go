@@ -46,8 +46,8 @@ type StatusRequest struct {
 	Store   bool   `cbor:"2,keyasint,omitempty"` // the caller settles in store mode
 	List    bool   `cbor:"3,keyasint,omitempty"` // the caller is a coordinator, and asks for all owners
 
-	// Remembered, with Drained, passes on the instances that the caller knows to have drained, with the
-	// milliseconds for which each must still be remembered.
+	// Remembered, with Drained, passes on the instances that the caller knows to have drained, with
+	// the milliseconds for which each must still be remembered.
 	Remembered map[string]uint32 `cbor:"4,keyasint,omitempty"`
 
 	// About asks whether an instance has drained.

@@ -31,8 +31,8 @@ type Instance struct {
 	// StoreID identifies the store of a host with handlers in store mode.
 	StoreID string
 
-	// Extended reports that the host reads extended batches, adopts messages, and keeps the receipts
-	// of messages in memory mode too.
+	// Extended reports that the host reads extended batches, adopts messages, and keeps the
+	// receipts of messages in memory mode too.
 	Extended bool
 
 	// Timeout is the host's Kind.Timeout, rounded up to a millisecond, or 0 if that is not set.

@@ -45,12 +45,13 @@ type Invocation struct {
 	Store   string `cbor:"8,keyasint,omitempty"` // the ID of the store that holds the message, if any
 
 	// Seen makes a view's call a poll. It is the hash of the last result, optionally followed by
-	// that of the last state, and the poll waits while either matches. The reply is the state's hash
-	// and the result, even after a failure, or empty if the client should ask again.
+	// that of the last state, and the poll waits while either matches. The reply is the state's
+	// hash and the result, even after a failure, or empty if the client should ask again.
 	Seen []byte `cbor:"9,keyasint,omitempty"`
 
-	// Retries is the number of earlier attempts to deliver the message or the alarm. For an alarm, Counted
-	// is the time of that count, in Unix microseconds. An alarm that is due later has had no attempt.
+	// Retries is the number of earlier attempts to deliver the message or the alarm. For an alarm,
+	// Counted is the time of that count, in Unix microseconds. An alarm that is due later has had
+	// no attempt.
 	Retries int   `cbor:"10,keyasint,omitempty"`
 	Counted int64 `cbor:"11,keyasint,omitempty"`
 
@@ -60,11 +61,12 @@ type Invocation struct {
 	// Ticket is that of the [TurnRequest] which the host has granted for this delivery, if any.
 	Ticket uint64 `cbor:"18,keyasint,omitempty"`
 
-	// Task identifies the scheduler's task for a stored message or alarm at the key's owner, which is then the caller.
-	// A host that lacks the task refuses the delivery.
+	// Task identifies the scheduler's task for a stored message or alarm at the key's owner, which
+	// is then the caller. A host that lacks the task refuses the delivery.
 	Task uint64 `cbor:"23,keyasint,omitempty"`
 
-	// RequestID is set for a call that other calls may repeat. Such a call travels with [RequestIDStore].
+	// RequestID is set for a call that other calls may repeat. Such a call travels with
+	// [RequestIDStore].
 	RequestID *RequestID `cbor:"19,keyasint,omitempty"`
 
 	// TxID is that of the message's [MessageBody].
@@ -98,8 +100,8 @@ type MessageBody struct {
 	Request []byte            `cbor:"1,keyasint"`
 	Trace   map[string]string `cbor:"2,keyasint,omitempty"` // of the sender; see MessageTrace
 
-	// TxID, unless it is empty, is the entity.Tx.ID of the message's runs, in place of the ID of its row. Releases
-	// before store format 2 ignore it.
+	// TxID, unless it is empty, is the entity.Tx.ID of the message's runs, in place of the ID of
+	// its row. Releases before store format 2 ignore it.
 	TxID []byte `cbor:"3,keyasint,omitempty"`
 
 	// Identified replaces Request in a message with a request ID.

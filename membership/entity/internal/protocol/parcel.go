@@ -74,11 +74,12 @@ type Doubt struct {
 	Host     string `cbor:"4,keyasint"`
 	Instance string `cbor:"5,keyasint"`
 
-	// Survived reports that the host had not crashed: it has answered that it stopped the entity, or has
-	// returned after it was down.
+	// Survived reports that the host had not crashed: it has answered that it stopped the entity,
+	// or has returned after it was down.
 	Survived bool `cbor:"6,keyasint,omitempty"`
 
-	// Down reports that the host has been declared down or replaced since, and has not been seen to return.
+	// Down reports that the host has been declared down or replaced since, and has not been seen to
+	// return.
 	Down bool `cbor:"7,keyasint,omitempty"`
 }
 

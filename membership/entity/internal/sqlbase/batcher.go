@@ -64,11 +64,13 @@ type Write struct {
 	// Timeout is the longest time for which the caller waits. A SendFunc must not give up earlier.
 	Timeout time.Duration
 
-	blocker             *LockError // set by Block
-	deadline            time.Time  // when the caller leaves
-	again, alone, later bool
-	size                int
-	done                chan struct{}
+	blocker  *LockError // set by Block
+	deadline time.Time  // when the caller leaves
+	again    bool       // set by Repeat
+	alone    bool       // it shares no batch
+	later    bool       // set by Postpone
+	size     int
+	done     chan struct{}
 
 	// These fields are guarded by the batcher's mutex.
 	queued      *list.Element
@@ -173,6 +175,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	if err := Check(&w.Commit); err != nil {
 		return 0, err
 	}
+
 	w.prepare()
 	limit := max(writeTimeout, store.RaisedTimeout(ctx))
 	w.Timeout = limit
@@ -180,9 +183,10 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	if EndsWithin(ctx, limit) {
 		w.deadline, _ = ctx.Deadline()
 	}
+
 	b.mu.Lock()
-	b.push(w)
-	b.dispatch()
+	b.pushLocked(w)
+	b.dispatchLocked()
 	b.mu.Unlock()
 
 	var timeout <-chan time.Time
@@ -198,6 +202,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 		return 0, b.abandon(w, fmt.Errorf("no result within %v (a longer Kind.StoreTimeout extends that)", limit))
 	case <-w.done:
 	}
+
 	if w.Err == nil && w.Version == 0 {
 		return 0, Conflict(&w.Commit)
 	}
@@ -220,16 +225,21 @@ func (w *Write) prepare() {
 	}
 }
 
+// abandon withdraws the write of a caller that leaves, and returns its error. That matches
+// entity.ErrStore only if the write is not in flight, and so can no longer take effect.
 func (b *Batcher) abandon(w *Write, cause error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w.abandoned = true
 	lock := cmp.Or(b.locks.find(w.uses), w.heldBy)
-	if w.queued == nil && !w.postponed {
+
+	inFlight := w.queued == nil && !w.postponed
+	if inFlight {
 		return withLock(fmt.Errorf("no reply from the database: %w", cause), cmp.Or(AsLock(w.last), lock))
 	}
+
 	if w.queued != nil {
-		b.remove(w)
+		b.removeLocked(w)
 	}
 	if last := cmp.Or(b.refusal, w.last); last != nil {
 		return NoEffect(fmt.Errorf("%w; last attempt: %w", cause, last))
@@ -237,7 +247,8 @@ func (b *Batcher) abandon(w *Write, cause error) error {
 	return NoEffect(withLock(fmt.Errorf("waiting for the database: %w", cause), lock))
 }
 
-func (b *Batcher) push(w *Write) {
+// pushLocked queues w, in the quarantine if it may have to wait for a lock.
+func (b *Batcher) pushLocked(w *Write) {
 	w.quarantined = b.quarantine.holds(w)
 	if !w.quarantined {
 		w.queued = b.queue.PushBack(w)
@@ -252,7 +263,7 @@ func (b *Batcher) push(w *Write) {
 	}
 }
 
-func (b *Batcher) remove(w *Write) {
+func (b *Batcher) removeLocked(w *Write) {
 	if w.quarantined {
 		b.quarantine.writes.Remove(w.queued)
 	} else {
@@ -262,9 +273,9 @@ func (b *Batcher) remove(w *Write) {
 	w.queued = nil
 }
 
-// dispatch starts a worker if the queue needs one.
-func (b *Batcher) dispatch() {
-	if b.admit() {
+// dispatchLocked starts a worker if the queue needs one.
+func (b *Batcher) dispatchLocked() {
+	if b.admitLocked() {
 		go func() {
 			for b.work() {
 			}
@@ -272,13 +283,14 @@ func (b *Batcher) dispatch() {
 	}
 }
 
-// admit reports whether another batch should start, and if so counts its worker.
-func (b *Batcher) admit() bool {
+// admitLocked reports whether another batch should start, and if so counts its worker.
+func (b *Batcher) admitLocked() bool {
 	if b.opening || b.queue.Len() == 0 || b.workers-min(b.hung, maxHung) >= b.limit {
 		return false
 	}
 	// Full batches get only half of the workers, so that some remain if those all hang.
-	running, full := b.workers-b.stalled, b.queue.Len() >= maxRows || b.size >= maxBytes
+	running := b.workers - b.stalled
+	full := b.queue.Len() >= maxRows || b.size >= maxBytes
 	if running > 0 && (!full || running >= b.limit/2) {
 		return false
 	}
@@ -307,9 +319,9 @@ func (b *Batcher) work() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f.endLocked()
-	b.settle(batch)
+	b.settleLocked(batch)
 	b.workers--
-	return b.admit()
+	return b.admitLocked()
 }
 
 // connect waits for a connection for as long as any write does. If it gets none, it ends the worker
@@ -361,7 +373,7 @@ func (f *flight) overdue() {
 		b.stalled++
 		f.timer.Reset(b.hangAfter - stallAfter)
 	}
-	b.dispatch()
+	b.dispatchLocked()
 }
 
 func (f *flight) endLocked() {
@@ -375,9 +387,9 @@ func (f *flight) endLocked() {
 	}
 }
 
-// settle completes each write of a batch, or arranges its next attempt.
-func (b *Batcher) settle(batch []*Write) {
-	b.recordBlocked(batch)
+// settleLocked completes each write of a batch, or arranges its next attempt.
+func (b *Batcher) settleLocked(batch []*Write) {
+	b.recordBlockedLocked(batch)
 	var postponed []*Write
 	for _, w := range batch {
 		if !w.again || w.abandoned {
@@ -391,7 +403,7 @@ func (b *Batcher) settle(batch []*Write) {
 			continue
 		}
 		w.Attempts++
-		b.push(w)
+		b.pushLocked(w)
 	}
 	if len(postponed) > 0 {
 		time.AfterFunc(postponeDelay, func() { b.resume(postponed) })
@@ -405,25 +417,28 @@ func (b *Batcher) resume(postponed []*Write) {
 	for _, w := range postponed {
 		w.postponed = false
 		if !w.abandoned {
-			b.push(w)
+			b.pushLocked(w)
 		}
 	}
-	b.dispatch()
+	b.dispatchLocked()
 }
 
 // take removes the next batch from the queue.
 func (b *Batcher) take() []*Write {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	n, size := min(b.queue.Len(), maxRows), 0
 	batch, keys := make([]*Write, 0, n), make(map[[32]byte]bool, n)
 	for e := b.queue.Front(); e != nil && len(batch) < maxRows && size < maxBytes; {
 		w := e.Value.(*Write)
 		e = e.Next() // before w is removed
+
+		// A batch has no key twice. The skipped write keeps its place for a later batch.
 		if keys[w.ID] || w.alone && len(batch) > 0 {
 			continue
 		}
-		b.remove(w)
+		b.removeLocked(w)
 		batch = append(batch, w)
 		keys[w.ID] = true
 		size += w.size
@@ -431,8 +446,10 @@ func (b *Batcher) take() []*Write {
 			break
 		}
 	}
+
+	// Another worker may now start for the remaining writes.
 	b.opening, b.refusal = false, nil
-	b.dispatch()
+	b.dispatchLocked()
 	return batch
 }
 
@@ -451,7 +468,7 @@ func (b *Batcher) refused(err error, slow bool) bool {
 	}
 	for b.queue.Len() > 0 {
 		w := b.queue.Front().Value.(*Write)
-		b.remove(w)
+		b.removeLocked(w)
 		w.Err = NoEffect(err)
 		close(w.done)
 	}

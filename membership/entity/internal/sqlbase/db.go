@@ -12,8 +12,8 @@ import (
 type DBConfig struct {
 	PoolConfig
 
-	// Transient reports that a concurrent transaction has rolled a statement back, so that it may succeed
-	// if repeated.
+	// Transient reports that a concurrent transaction has rolled a statement back, so that it may
+	// succeed if repeated.
 	Transient func(error) bool
 
 	// Misdirected reports that a statement had no effect, and may succeed on another connection.
@@ -101,14 +101,15 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 	for _, w := range batch {
 		w.Version = 0
 		switch {
-		case !noEffect:
+		case !noEffect: // it may have committed, and a repetition would then look like a conflict
 			w.Err = err
 		case unusable && w.Attempts == 0: // a new connection may reach the primary
 			w.Repeat(err, false)
 		case unusable:
 			w.Err = NoEffect(err)
 		case db.classes.Transient(err):
-			w.Repeat(err, w.Attempts >= 2)
+			alone := w.Attempts >= 2 // a smaller transaction is less likely to collide again
+			w.Repeat(err, alone)
 		case len(batch) > 1: // one row must not fail the others
 			w.Repeat(err, true)
 		default:
@@ -142,7 +143,7 @@ func Inspect[T any](db *DB, work Work[T]) (T, error) {
 // readInSlot is like Read for a caller that holds a permit.
 func readInSlot[T any](ctx context.Context, db *DB, p *permit, work Work[T]) (T, error) {
 	return Use(ctx, db.Pool, func(ctx context.Context, conn *sql.Conn) (T, error) {
-		return finish(ctx, db.session(conn), p, work)
+		return runAndRelease(ctx, db.session(conn), p, work)
 	})
 }
 
@@ -153,7 +154,7 @@ func Change[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
 		if err != nil {
 			return result, err
 		}
-		return finish(ctx, db.session(conn), p, work)
+		return runAndRelease(ctx, db.session(conn), p, work)
 	}
 	needed := []semaphore{db.slots.changes, db.slots.general, db.slots.all}
 	return withSlot(ctx, db, needed, func(p *permit) (T, error) {

@@ -42,10 +42,12 @@ type Enqueuer struct {
 	// Package is the prefix of errors.
 	Package string
 
-	// Schema, unless it is nil, is read again after a failure, which may come from a restored table.
+	// Schema, unless it is nil, is read again after a failure, which may come from a restored
+	// table.
 	Schema *SchemaWatch
 
-	// Hosts is told of the messages that have no delay. It is nil for a store that can have no hosts.
+	// Hosts is told of the messages that have no delay. It is nil for a store that can have no
+	// hosts.
 	Hosts *store.Native
 
 	// Watch, unless it is nil, is told of them all.

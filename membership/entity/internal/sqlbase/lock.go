@@ -31,7 +31,8 @@ type LockError struct {
 	// Suffix follows Config.Table in that name. It is empty unless the table is certain.
 	Suffix string
 
-	// NewStates reports that the wait was for the insertion of states, so that updates may not need the lock.
+	// NewStates reports that the wait was for the insertion of states, so that updates may not need
+	// the lock.
 	NewStates bool
 
 	// Err is the server's error, if the statement has waited.

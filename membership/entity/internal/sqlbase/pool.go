@@ -92,6 +92,7 @@ func Use[T any](ctx context.Context, p *Pool, f func(context.Context, *sql.Conn)
 	if err != nil {
 		return result, err
 	}
+
 	// The limit starts now, because the time to open a connection says nothing about its health.
 	first, cancel := context.WithTimeout(ctx, p.SilenceLimit())
 	defer cancel()
@@ -102,9 +103,12 @@ func Use[T any](ctx context.Context, p *Pool, f func(context.Context, *sql.Conn)
 	case ctx.Err() != nil:
 		p.callerLeft(ctx)
 		return result, err
-	case first.Err() == nil && !p.config.Unusable(err):
+	case first.Err() == nil && !p.config.Unusable(err): // the fault is that of the statement
 		return result, err
 	}
+
+	// The sweep takes the other idle connections out of use until they pass a test. The second
+	// attempt has no silence limit, because the server may only be slow.
 	p.Sweep(err)
 	conn, err = p.connect(ctx)
 	if err != nil {
@@ -289,9 +293,12 @@ func (p *Pool) open() (*sql.Conn, error) {
 	return conn, nil
 }
 
-// measure times a round trip on a connection, and discards the connection after an error. If
-// the server is slow, no caller may have the time to find that out: its first attempt would end at the
-// silence limit, and cost the connection that its second one needs.
+// measure times a round trip on a connection, which raises the silence limit if the server is slow. It
+// discards the connection after an error.
+//
+// Only a statement that succeeds can raise the limit. Suppose that a round trip takes 3 seconds, and the
+// limit is 2. [Use] would cancel its first attempt and lose the connection, and the caller's deadline
+// could pass before another has opened. No statement would succeed, so the limit would never rise.
 func (p *Pool) measure(ctx context.Context, conn *sql.Conn, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -360,6 +367,8 @@ func (p *Pool) Sweep(cause error) {
 // Sweeps returns the number of sweeps so far. The connections after one may lead to another server.
 func (p *Pool) Sweeps() uint64 { return p.sweeps.Load() }
 
+// testIdle takes one idle connection for a sweep, and reports that on taken. Once gathered is
+// closed, it tests the connection, and releases or discards it.
 func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 	// No caller waits for the test, so it can allow more time than the statement that has failed.
 	conn, err := p.takeIdle(context.Background(), 2*p.SilenceLimit())
@@ -368,10 +377,12 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 		return
 	}
 	<-gathered
+
 	if !p.config.Prompt && p.config.DB.Stats().MaxOpenConnections > 0 {
 		p.config.Discard(conn) // the test of a silent connection would not end, and would use up that limit
 		return
 	}
+
 	// The check may take two round trips, so a slow server must first raise the limit.
 	if err := p.measure(context.Background(), conn, 2*p.SilenceLimit()); err != nil {
 		return
@@ -397,6 +408,9 @@ func Await[T any](ctx context.Context, p *Pool, drop func(T), f func() (T, error
 		}
 		return value, err
 	}
+
+	// The channel has no buffer, so a result goes either to the caller or to drop. In a buffer, a
+	// connection that arrives as the caller leaves would leak.
 	type outcome struct {
 		value T
 		err   error

@@ -212,8 +212,8 @@ func (b *Batcher) liftQuarantine() {
 	for e := b.quarantine.writes.Front(); e != nil; e = e.Next() {
 		e.Value.(*Write).suspicion = unsuspected
 	}
-	b.regroup(&b.quarantine.writes)
-	b.dispatch()
+	b.regroupLocked(&b.quarantine.writes)
+	b.dispatchLocked()
 }
 
 func (b *Batcher) takeQuarantined() []*Write {
@@ -223,7 +223,7 @@ func (b *Batcher) takeQuarantined() []*Write {
 	if w == nil {
 		return nil
 	}
-	b.remove(w)
+	b.removeLocked(w)
 	b.quarantine.sent = time.Now()
 	return []*Write{w}
 }
@@ -234,15 +234,15 @@ func (b *Batcher) settleQuarantined(batch []*Write) {
 	b.quarantine.sent = time.Time{}
 	for _, w := range batch {
 		if w.blocker == nil && b.quarantine.passed(w) {
-			b.regroup(&b.quarantine.writes)
+			b.regroupLocked(&b.quarantine.writes)
 		}
 	}
-	b.settle(batch)
-	b.dispatch()
+	b.settleLocked(batch)
+	b.dispatchLocked()
 }
 
-// recordBlocked starts or extends the quarantine if a batch has waited for a lock.
-func (b *Batcher) recordBlocked(batch []*Write) {
+// recordBlockedLocked starts or extends the quarantine if a batch has waited for a lock.
+func (b *Batcher) recordBlockedLocked(batch []*Write) {
 	waited := false
 	for _, w := range batch {
 		if w.blocker != nil {
@@ -252,15 +252,15 @@ func (b *Batcher) recordBlocked(batch []*Write) {
 		}
 	}
 	if waited {
-		b.regroup(&b.queue)
+		b.regroupLocked(&b.queue)
 	}
 }
 
-// regroup moves each write of a list to the queue or the quarantine, whichever it now belongs in.
-func (b *Batcher) regroup(writes *list.List) {
+// regroupLocked moves each write of a list to the queue or the quarantine, whichever it now belongs in.
+func (b *Batcher) regroupLocked(writes *list.List) {
 	for range writes.Len() {
 		w := writes.Front().Value.(*Write)
-		b.remove(w)
-		b.push(w)
+		b.removeLocked(w)
+		b.pushLocked(w)
 	}
 }

@@ -58,7 +58,8 @@ type Lookup interface {
 	// One returns the record that has a [RowID], or the zero Record.
 	One(ctx context.Context, s *Session, id []byte) (entity.Record, error)
 
-	// Many returns a result for each of the concatenated IDs, in their order. An ID may be repeated.
+	// Many returns a result for each of the concatenated IDs, in their order. An ID may be
+	// repeated.
 	Many(ctx context.Context, s *Session, ids []byte) ([]ReadResult, error)
 }
 
@@ -66,7 +67,8 @@ type Lookup interface {
 type ReadResult struct {
 	entity.Record
 
-	// Omitted reports that the record exceeds [MaxBatchedRecord], or needs its own statement for another reason.
+	// Omitted reports that the record exceeds [MaxBatchedRecord], or needs its own statement for
+	// another reason.
 	Omitted bool
 }
 

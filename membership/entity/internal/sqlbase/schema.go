@@ -50,7 +50,8 @@ type Schema struct {
 	// Requests reports that the table of [RequestsFile] exists, and that the store may read it.
 	Requests bool
 
-	// OldFunction reports that PostgreSQL's commit function is an earlier revision than that of [TablesFile].
+	// OldFunction reports that PostgreSQL's commit function is an earlier revision than that of
+	// [TablesFile].
 	OldFunction bool
 }
 

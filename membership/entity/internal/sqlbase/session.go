@@ -54,8 +54,9 @@ func (s *Session) Abandoned() error { return s.caller.Err() }
 // Spoil keeps the connection from being used again, because its state is unknown.
 func (s *Session) Spoil() { s.broken = true }
 
-// finish runs work on s, and releases s. It returns early if ctx ends.
-func finish[T any](ctx context.Context, s *Session, p *permit, work Work[T]) (T, error) {
+// runAndRelease runs work on s, and releases s. It returns early if ctx ends, and work may then
+// still be running.
+func runAndRelease[T any](ctx context.Context, s *Session, p *permit, work Work[T]) (T, error) {
 	s.caller = ctx
 	run := func(ctx context.Context) (result T, err error) {
 		defer s.release()
@@ -69,10 +70,14 @@ func finish[T any](ctx context.Context, s *Session, p *permit, work Work[T]) (T,
 		}
 		return result, nil
 	}
+
+	// On MySQL, a canceled statement lingers: the server keeps waiting for its lock. The statement
+	// therefore keeps its permit after the caller has left, and still counts toward MaxConns.
 	if s.DB.classes.Lingers {
 		return linger(ctx, p, run)
 	}
-	return Await(ctx, s.DB.Pool, func(T) {}, func() (T, error) { return run(ctx) })
+	ignoreLateResult := func(T) {} // run releases the connection itself
+	return Await(ctx, s.DB.Pool, ignoreLateResult, func() (T, error) { return run(ctx) })
 }
 
 // release ends the session.

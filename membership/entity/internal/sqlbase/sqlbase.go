@@ -87,6 +87,7 @@ func AlarmTime(t time.Time) time.Time {
 
 // Check returns the error of a commit that fails whatever the store holds.
 func Check(c *entity.Commit) error {
+	// The databases store versions as signed integers.
 	if c.Old >= math.MaxInt64 {
 		return Conflict(c)
 	}
@@ -96,6 +97,8 @@ func Check(c *entity.Commit) error {
 	if err := checkDocument(c.Document); err != nil {
 		return err
 	}
+
+	// No row has an invalid ID, and none can be deleted twice. A missing message is a conflict.
 	seen := make(map[string]bool)
 	for _, id := range c.Consume {
 		if !isMessageID(id) || seen[id] {
@@ -103,6 +106,7 @@ func Check(c *entity.Commit) error {
 		}
 		seen[id] = true
 	}
+
 	for _, m := range c.Send {
 		switch {
 		case !isMessageID(m.ID):

@@ -45,11 +45,13 @@ func ReadOnly(s any, err error) bool {
 // A Forwarder is a test's wrapper that keeps its hosts on the [QueueTable] of the store inside it. Its methods
 // use only standard types, so that the tests of other modules can implement them.
 type Forwarder interface {
-	// NativeStore returns the wrapped store, which may be another Forwarder, or nil to select the adapter.
+	// NativeStore returns the wrapped store, which may be another Forwarder, or nil to select the
+	// adapter.
 	NativeStore() any
 
-	// AroundQueue is called instead of the QueueTable's method with the name op. It may call run, which returns
-	// the number of rows in the result. If it returns an error, that result is discarded.
+	// AroundQueue is called instead of the QueueTable's method with the name op. It may call run,
+	// which returns the number of rows in the result. If it returns an error, that result is
+	// discarded.
 	AroundQueue(ctx context.Context, op string, run func(context.Context) (rows int, err error)) error
 }
 

@@ -15,47 +15,49 @@ const MaxArcs = 256
 //
 // A header is a [Row] without Body and Error. Times are those of the store, in whole microseconds.
 type QueueTable interface {
-	// Check reads the catalog, and returns "" if the other methods can be used. Otherwise it tells the
-	// operator what the database lacks, and how to add it. A host calls it at its start, each minute while
-	// something is lacking, and after an error of another method.
+	// Check reads the catalog, and returns "" if the other methods can be used. Otherwise it tells
+	// the operator what the database lacks, and how to add it. A host calls it at its start, each
+	// minute while something is lacking, and after an error of another method.
 	Check(ctx context.Context) (lacks string, err error)
 
-	// Scheduled returns the headers of rows that have no position, in the order of Due, and the store's time.
+	// Scheduled returns the headers of rows that have no position, in the order of Due, and the
+	// store's time.
 	Scheduled(ctx context.Context, q ScheduledQuery) (headers []Row, now time.Time, err error)
 
-	// Ready returns the headers of rows whose positions lie in some arcs, in the order of Pos and Due, and
-	// the store's time. It includes rows that are not due.
+	// Ready returns the headers of rows whose positions lie in some arcs, in the order of Pos and
+	// Due, and the store's time. It includes rows that are not due.
 	Ready(ctx context.Context, q ReadyQuery) (headers []Row, now time.Time, err error)
 
-	// Held returns the headers of the rows for which [HeldQuery.Matches] holds, in no order, and the store's time.
-	// It reads no row that merely waits for its time, however many are about to be due.
+	// Held returns the headers of the rows for which [HeldQuery.Matches] holds, in no order, and
+	// the store's time. It reads no row that merely waits for its time, however many are about to
+	// be due.
 	Held(ctx context.Context, q HeldQuery) (headers []Row, now time.Time, err error)
 
-	// Change is like Leases.Reschedule. It returns the headers of the changed rows with their new values, and
-	// with the bodies that were requested.
+	// Change is like Leases.Reschedule. It returns the headers of the changed rows with their new
+	// values, and with the bodies that were requested.
 	Change(ctx context.Context, changes []Change) ([]Row, error)
 
 	// List is like Queue.Pending, and returns whole rows.
 	List(ctx context.Context, kind string, limit int) ([]Row, error)
 
-	// Window returns the headers of the rows in a range of Due, with or without a position, in the order of
-	// Due, and the store's time. It reads no more rows than it returns.
+	// Window returns the headers of the rows in a range of Due, with or without a position, in the
+	// order of Due, and the store's time. It reads no more rows than it returns.
 	Window(ctx context.Context, q WindowQuery) (headers []Row, now time.Time, err error)
 
-	// Complete returns the whole rows of some headers that have their errors, in no order. It may omit a row
-	// that has been deleted.
+	// Complete returns the whole rows of some headers that have their errors, in no order. It may
+	// omit a row that has been deleted.
 	Complete(ctx context.Context, headers []Row) ([]Row, error)
 
-	// Measure examines the first [MaxCount] messages, and as many alarms, whose Created has come, in that
-	// order. It counts the [Parked] ones only as such. The ages are the greatest of [Row.Age]. For a row
-	// whose stored status is outdated, it may assume StatusRunning.
+	// Measure examines the first [MaxCount] messages, and as many alarms, whose Created has come,
+	// in that order. It counts the [Parked] ones only as such. The ages are the greatest of
+	// [Row.Age]. For a row whose stored status is outdated, it may assume StatusRunning.
 	Measure(ctx context.Context, kind string) (Backlog, error)
 }
 
 // A Finder is a [QueueTable] that finds rows by their IDs.
 type Finder interface {
-	// Find returns the headers of the rows that exist, each with its Error. It returns none if the database
-	// has no such columns.
+	// Find returns the headers of the rows that exist, each with its Error. It returns none if the
+	// database has no such columns.
 	Find(ctx context.Context, ids []string) ([]Row, error)
 }
 
@@ -81,7 +83,8 @@ type ReadyQuery struct {
 	From  time.Time // the earliest Due, or the zero time; it spares the store the rows that are deleted
 	Limit int       // of all arcs together
 
-	// PerArc, unless it is 0, limits the rows of each arc. The store does not read the rest of a backlog.
+	// PerArc, unless it is 0, limits the rows of each arc. The store does not read the rest of a
+	// backlog.
 	PerArc int
 }
 
@@ -107,7 +110,8 @@ type HeldQuery struct {
 	Kind   string
 	Within time.Duration // from now until the latest end of a lease
 
-	// Unleased adds the messages that were sent less than [SendDelay] ago. Their owners run them without a lease.
+	// Unleased adds the messages that were sent less than [SendDelay] ago. Their owners run them
+	// without a lease.
 	Unleased bool
 
 	// Keys, unless it is empty, omits the rows of all other keys.
@@ -149,7 +153,8 @@ type Change struct {
 	// Due, unless it is zero, is the exact new Due. Delay and Mark are then ignored.
 	Due time.Time
 
-	// Punctual forbids lengthening the Delay of a postponed row. [Encode] may otherwise add up to a second.
+	// Punctual forbids lengthening the Delay of a postponed row. [Encode] may otherwise add up to a
+	// second.
 	Punctual bool
 
 	// These are the row's new values.
@@ -157,8 +162,8 @@ type Change struct {
 	Status  Status
 	Crashes int
 
-	// SetError replaces the last error with Error, which is stored as NULL if it is empty. It is valid
-	// UTF-8 of at most MaxErrorLen bytes, without U+0000.
+	// SetError replaces the last error with Error, which is stored as NULL if it is empty. It is
+	// valid UTF-8 of at most MaxErrorLen bytes, without U+0000.
 	SetError bool
 	Error    string
 }

@@ -17,18 +17,19 @@ type RequestTable interface {
 	// Exists reports whether the database has the table, as of a recent check. It does not block.
 	Exists() bool
 
-	// Read returns the first rows that match q, in the order of their names. It observes every earlier commit.
+	// Read returns the first rows that match q, in the order of their names. It observes every
+	// earlier commit.
 	Read(ctx context.Context, q RequestQuery) ([]Request, error)
 
 	// Write adds rows with distinct names to a key, and replaces the rows that have those names.
 	Write(ctx context.Context, kind, key string, rows []Request) error
 
-	// Erase reduces the selected results to their first byte. It adds no row and changes no other column, so it
-	// cannot undo a concurrent commit.
+	// Erase reduces the selected results to their first byte. It adds no row and changes no other
+	// column, so it cannot undo a concurrent commit.
 	Erase(ctx context.Context, kind, key string, e Erasure) error
 
-	// Expire deletes up to [MaxRequestRows] rows on each shard that expire before the given time, and counts them.
-	// It skips locked rows.
+	// Expire deletes up to [MaxRequestRows] rows on each shard that expire before the given time,
+	// and counts them. It skips locked rows.
 	Expire(ctx context.Context, before AlarmTime) (int, error)
 }
 

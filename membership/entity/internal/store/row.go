@@ -57,12 +57,12 @@ type Row struct {
 	// Size is the length of the body, even if that is omitted.
 	Size int
 
-	// Pos is the row's [Position] while it is ready, and otherwise NoPosition. A writer that does not know
-	// the column can leave a position on a row that is no longer due.
+	// Pos is the row's [Position] while it is ready, and otherwise NoPosition. A writer that does
+	// not know the column can leave a position on a row that is no longer due.
 	Pos int64
 
-	// Status and Crashes are valid only while StatusDue, the Due that was written with them, equals Due. A
-	// [QueueTable] returns all three as they are stored, and [Decode] applies that rule.
+	// Status and Crashes are valid only while StatusDue, the Due that was written with them, equals
+	// Due. A [QueueTable] returns all three as they are stored, and [Decode] applies that rule.
 	Status    Status
 	Crashes   int
 	StatusDue time.Time
