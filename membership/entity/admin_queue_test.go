@@ -19,6 +19,8 @@ func TestRetryAllEndsEveryBackoff(t *testing.T) {
 		t.Skip("too slow for -short")
 	}
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// Five alarms and five messages fail until their backoffs are minutes long. One more alarm
+		// is not due.
 		refuse := func(*accountTx) error { return errOverdrawn }
 		b.onDeposit.Store(&refuse)
 		b.onAlarm.Store(&refuse)
@@ -31,6 +33,8 @@ func TestRetryAllEndsEveryBackoff(t *testing.T) {
 			})
 		}
 		elapse(400 * time.Second)
+
+		// After the repair, RetryAll runs those ten promptly, and leaves the future alarm alone.
 		b.onDeposit.Store(nil)
 		b.onAlarm.Store(nil)
 		if n, err := b.admin().RetryAll(t.Context(), "account"); n != 10 || err != nil {
@@ -45,6 +49,8 @@ func TestRetryAllEndsEveryBackoff(t *testing.T) {
 
 func TestDropMessagesStopsAKeyThatSendsToItself(t *testing.T) {
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// Each deposit sends the next, so three messages circulate at "runaway", and one at
+		// "other".
 		resend := func(tx *accountTx) error {
 			elapse(10 * time.Millisecond)
 			deposit.Send(tx, tx.Key(), 1)
@@ -56,6 +62,7 @@ func TestDropMessagesStopsAKeyThatSendsToItself(t *testing.T) {
 		}
 		b.remind("runaway", time.Minute)
 		elapse(time.Second)
+
 		if n, err := b.admin().DropMessages(t.Context(), "account", "runaway"); n < 3 || err != nil {
 			t.Errorf("DropMessages = %d, %v, want the 3 that circulate", n, err)
 		}
@@ -64,6 +71,8 @@ func TestDropMessagesStopsAKeyThatSendsToItself(t *testing.T) {
 		if after := b.stored(); after["runaway"] != before["runaway"] || after["other"] == before["other"] {
 			t.Errorf("the balances went from %v to %v, want only that of the other key to grow", before, after)
 		}
+
+		// The drop has spared the key's alarm.
 		b.onDeposit.Store(nil)
 		elapse(time.Minute)
 		b.wantBalance("runaway", before["runaway"]+alarmCredit)
@@ -118,6 +127,7 @@ func TestRetryAndDropRespectTheKind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				// Three kinds share a store. One message to the kind "mail" keeps failing.
 				var runs atomic.Int64
 				fail := entity.Method[int, int]{Kind: "mail", Name: "fail"}
 				for _, k := range []entity.Kind[int]{{Name: "mail"}, {Name: "other"}} {
@@ -135,6 +145,8 @@ func TestRetryAndDropRespectTheKind(t *testing.T) {
 				if len(rows) != 1 || err != nil {
 					t.Fatalf("Pending = %+v, %v, want one row", rows, err)
 				}
+
+				// No command that names another kind may reach it, even with its ID or its key.
 				for _, kind := range []string{"account", "other"} {
 					retried, _ := a.Retry(t.Context(), kind, rows[0].ID)
 					dropped, _ := a.Drop(t.Context(), kind, rows[0].ID)
@@ -145,6 +157,8 @@ func TestRetryAndDropRespectTheKind(t *testing.T) {
 						t.Errorf("kind %s reached a message to mail: retried %t and %d, dropped %t and %d", kind, retried, n, dropped, m)
 					}
 				}
+
+				// With its own kind, the commands find it.
 				if n, err := a.RetryAll(t.Context(), "mail"); n != 1 || err != nil {
 					t.Errorf("RetryAll = %d, %v, want 1", n, err)
 				}

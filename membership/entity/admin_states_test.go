@@ -20,6 +20,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// set replaces a state, as an operator does.
 func (b *bank) set(key string, state any) {
 	b.t.Helper()
 	if err := b.admin().Set(b.within(time.Minute), "account", key, state); err != nil {
@@ -27,6 +28,8 @@ func (b *bank) set(key string, state any) {
 	}
 }
 
+// An operator creates one alarm, clears a second, and deletes the key of a third. Only the first
+// runs.
 func TestSetAndDeleteMoveTheAlarm(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
@@ -36,14 +39,19 @@ func TestSetAndDeleteMoveTheAlarm(t *testing.T) {
 		due := time.Now().Add(delay)
 		b.set("new", account{Balance: 1, Due: due})
 		b.wantState("new", 1, dormantKey)
+
 		b.remind("cleared", delay)
 		b.set("cleared", entity.JSON(`{"Balance": 2}`))
+
 		b.remind("deleted", delay)
+
+		// The second deletion finds nothing.
 		for _, want := range []bool{true, false} {
 			if found, err := b.admin().Delete(t.Context(), "account", "deleted"); found != want || err != nil {
 				t.Errorf("Delete = %t, %v, want %t", found, err, want)
 			}
 		}
+
 		b.drain("n3")
 		elapse(2 * delay)
 		if got, want := fmt.Sprint(b.stored()), fmt.Sprint(map[string]int{"cleared": 2, "new": 1 + alarmCredit}); got != want {
@@ -74,6 +82,8 @@ func TestSetRefusesWhatTheKindCannotRead(t *testing.T) {
 				t.Errorf("Set(%q): got error %v, want %v", tt.state, err, tt.want)
 			}
 		}
+
+		// No refusal has changed the state, or stopped the entity.
 		b.wantState("key", 5, activeKey)
 	})
 }
@@ -104,6 +114,7 @@ func TestUnreadableStateIsRepaired(t *testing.T) {
 		if _, err := entity.Start(t.Context(), b.Node("n1"), k); err != nil {
 			t.Fatal(err)
 		}
+
 		for key, repair := range map[string]func() error{
 			"set": func() error { return b.admin().Set(t.Context(), "fragile", "set", fragile{}) },
 			"delete": func() error {
@@ -111,6 +122,8 @@ func TestUnreadableStateIsRepaired(t *testing.T) {
 				return err
 			},
 		} {
+			// Save the state 7, let the key become dormant, and then make the decoder reject that
+			// value.
 			rejectedFragile.Store(-1)
 			add.Call(t.Context(), b.Node("n1"), key, 7)
 			elapse(5 * time.Second)
@@ -118,6 +131,8 @@ func TestUnreadableStateIsRepaired(t *testing.T) {
 			if _, err := add.Call(t.Context(), b.Node("n1"), key, 1); !errors.Is(err, entity.ErrBadState) {
 				t.Fatalf("before the %s: got error %v, want ErrBadState", key, err)
 			}
+
+			// Either repair leaves the zero state.
 			if err := repair(); err != nil {
 				t.Fatal(err)
 			}
@@ -194,6 +209,9 @@ func TestImportOverwritesOnlyOnRequest(t *testing.T) {
 			{Key: "", State: account{}},
 			{Key: "bad", State: "text"},
 		}
+
+		// want imports the items, and checks each outcome. Nil stands for an item that is neither
+		// written nor refused.
 		want := func(o entity.ImportOptions, outcomes ...error) {
 			t.Helper()
 			results, err := b.admin().Import(t.Context(), "account", items, o)
@@ -206,9 +224,14 @@ func TestImportOverwritesOnlyOnRequest(t *testing.T) {
 				}
 			}
 		}
+
+		// The second import skips the item that the first has written. Neither disturbs the live
+		// key.
 		want(entity.ImportOptions{}, entity.ErrExists, errWritten, entity.ErrExists, entity.ErrKey, entity.ErrBadState)
 		want(entity.ImportOptions{}, entity.ErrExists, nil, entity.ErrExists, entity.ErrKey, entity.ErrBadState)
 		b.wantState("live", 5, activeKey)
+
+		// With Overwrite, the last item of a key wins.
 		want(entity.ImportOptions{Overwrite: true}, errWritten, errWritten, errWritten, entity.ErrKey, entity.ErrBadState)
 		if got, want := fmt.Sprint(b.stored()), "map[live:1 twice:2]"; got != want {
 			t.Errorf("the balances are %s, want %s", got, want)
@@ -228,11 +251,15 @@ func TestImportFollowsMovingKeys(t *testing.T) {
 		for i := range 1500 {
 			items = append(items, entity.Item[any]{Key: strconv.Itoa(i), State: account{Balance: i}})
 		}
+
+		// The keys of n3 move during the import.
 		var drain sync.WaitGroup
 		drain.Go(func() { b.hosts["n3"].Drain(t.Context()) })
 		results, err := b.admin().Import(t.Context(), "account", items, entity.ImportOptions{})
 		drain.Wait()
 		elapse(time.Second)
+
+		// Key i must have the balance i.
 		stored := b.stored()
 		if err != nil || len(stored) != len(items) {
 			t.Fatalf("imported %d of %d states: %v", len(stored), len(items), err)
@@ -245,6 +272,8 @@ func TestImportFollowsMovingKeys(t *testing.T) {
 	})
 }
 
+// JSON has neither integer keys nor byte strings, so only the kind's Go types can show what is
+// meant.
 func TestJSONIsConvertedByTheKindsTypes(t *testing.T) {
 	type blob struct{ Parts map[int][]byte }
 	type oldBlob struct{ Whole []byte }
@@ -270,9 +299,14 @@ func TestJSONIsConvertedByTheKindsTypes(t *testing.T) {
 		if _, err := entity.Start(t.Context(), b.Node("n1"), k); err != nil {
 			t.Fatal(err)
 		}
+
+		// This state has the old shape. Upgrade turns its one byte, 2, into Parts[0].
 		if err := b.admin().Set(t.Context(), "blob", "key", entity.JSON(`{"Whole": "Ag=="}`)); err != nil {
 			t.Fatal(err)
 		}
+
+		// The request holds the byte 1. The event adds that of the state, and the method returns it
+		// as it is.
 		// The event comes first, while no entity has registered it.
 		for i, name := range []string{"event", "put"} {
 			reply, err := b.admin().Call(t.Context(), "blob", "key", name, entity.JSON(`{"Parts": {"7": "AQ=="}}`))
@@ -285,12 +319,14 @@ func TestJSONIsConvertedByTheKindsTypes(t *testing.T) {
 
 func TestGatewayOfAnEarlierReleaseIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		// A gateway without any handler stands for that of a release which lacks the command.
 		node := clustertest.New(t, 1).Node("n1")
 		server, err := genserver.Start(node.Kernel(), "$entities:admin", func(context.Context, *genserver.Server) error { return nil })
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer server.Stop(t.Context())
+
 		a := entity.Admin{Kernel: node.Kernel(), Node: "n1"}
 		err = a.Set(t.Context(), "account", "key", account{})
 		if !errors.Is(err, entity.ErrOldHost) || errors.Is(err, transport.ErrNoHandler) || !strings.Contains(err.Error(), "host n1") {

@@ -15,9 +15,6 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// admin returns an Admin whose requests enter at n1.
-func (b *bank) admin() entity.Admin { return entity.Admin{Kernel: b.Node("n2").Kernel(), Node: "n1"} }
-
 // An activity is whether a key has a running entity.
 type activity bool
 
@@ -50,6 +47,7 @@ func (b *bank) wantPending(n int) []entity.Pending {
 
 func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 	withBanks(t, 3, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+		// Replies are CBOR, in which the byte 07 is the number 7.
 		a, key := b.admin(), b.keyOf("n3")
 		if reply, err := a.Call(t.Context(), "account", key, "deposit", 7); err != nil || string(reply) != "\x07" {
 			t.Errorf("deposit = %x, %v, want 07", reply, err)
@@ -57,13 +55,16 @@ func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 		if reply, err := a.Call(t.Context(), "account", key, "balance", nil); err != nil || string(reply) != "\x07" {
 			t.Errorf("balance = %x, %v, want 07", reply, err)
 		}
+
 		b.wantState(key, 7, activeKey)
 		elapse(5 * time.Second)
 		b.wantState(key, 7, dormantKey)
 		b.wantState(key, 7, dormantKey) // reading did not activate it
 		if s, err := a.Get(t.Context(), "account", "absent"); err != nil || len(s.State) > 0 {
-			t.Errorf("Get of an absent key = %+v, %v", s, err)
+			t.Errorf("Get of an absent key = %+v, %v, want no state", s, err)
 		}
+
+		// Each invalid call has its own error.
 		for _, tt := range []struct {
 			kind, key, name string
 			req             any
@@ -81,6 +82,7 @@ func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 				t.Errorf("%+v: got %v", tt, err)
 			}
 		}
+
 		var wg sync.WaitGroup
 		wg.Go(func() { b.drain("n3") })
 		for range 20 { // while the key moves
@@ -100,37 +102,47 @@ func TestAdminScansThroughANodeWithoutTheKind(t *testing.T) {
 		for _, key := range want {
 			b.deposit(key, 1, 1)
 		}
+
+		// The operator's requests enter at n1, which stops hosting the kind.
 		b.drain("n1")
 		b.hosts["n1"].Close()
 		var got []string
 		for e, err := range b.admin().Scan(t.Context(), "account") {
-			if got = append(got, e.Key); err != nil {
+			got = append(got, e.Key)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		slices.Sort(got)
+		if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 			t.Errorf("got %d keys, want %d", len(got), len(want))
 		}
+
 		for range b.admin().Scan(t.Context(), "account") {
 			break // the bubble fails if this leaves a goroutine
 		}
+
 		var last error
 		for _, last = range b.admin().Scan(t.Context(), "other") {
 		}
 		if !errors.Is(last, entity.ErrNoHost) {
-			t.Errorf("the scan of an unknown kind ends with %v", last)
+			t.Errorf("the scan of an unknown kind ends with %v, want ErrNoHost", last)
 		}
 	})
 }
 
 func TestAdminFindsTheTopKeys(t *testing.T) {
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// Each of these keys leads by one measure: its calls, its slowest run, or the size of its
+		// state.
 		const busy, slow, large = "busy\xff", "slow%41", "large"
 		for i := range 100 {
 			b.deposit(busy, 1, i+1)
 			b.deposit(fmt.Sprint(i), 1, 1)
 		}
 		remind.Call(t.Context(), b.Node("n1"), large, time.Hour)
+
+		// One slow call runs, and two wait behind it.
 		b.deposit(slow, 1, 1)
 		b.scripts.Store(script("slow"), func(context.Context, *accountTx) ([]byte, error) { elapse(4 * time.Second); return nil, nil })
 		var wg sync.WaitGroup
@@ -140,12 +152,20 @@ func TestAdminFindsTheTopKeys(t *testing.T) {
 		}
 		elapse(3 * time.Second)
 		b.wantState(slow, 1, activeKey) // without waiting for the handler
+
+		// A limit of 1 applies to each measure, so all three keys are listed.
 		for _, kind := range []string{"", "account"} {
 			top, err := b.admin().Top(t.Context(), kind, 1)
 			slices.SortFunc(top, func(a, b entity.KeyLoad) int { return strings.Compare(a.Key, b.Key) })
-			if err != nil || len(top) != 3 || top[0].Key != busy || top[0].Calls != 100 || top[1].Key != large ||
-				top[2].Key != slow || top[2].Slowest < 3*time.Second || top[2].Waiting != 2 || top[2].Host != b.Node("n1").Owner(slow) {
-				t.Errorf("Top(%q) = %+v, %v", kind, top, err)
+			if err != nil || len(top) != 3 || top[0].Key != busy || top[1].Key != large || top[2].Key != slow {
+				t.Fatalf("Top(%q) = %+v, %v, want the busy, the large and the slow key", kind, top, err)
+			}
+			if got := top[0].Calls; got != 100 {
+				t.Errorf("Top(%q): got %d calls of the busy key, want 100", kind, got)
+			}
+			owner := b.Node("n1").Owner(slow)
+			if got := top[2]; got.Slowest < 3*time.Second || got.Waiting != 2 || got.Host != owner {
+				t.Errorf("Top(%q): got %+v, want a run of 3s or more and 2 waiting calls on %s", kind, got, owner)
 			}
 		}
 	})
@@ -153,6 +173,7 @@ func TestAdminFindsTheTopKeys(t *testing.T) {
 
 func TestAdminTopOutlastsAnActivationButNotAMinute(t *testing.T) {
 	withBank(t, 2, memoryMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+		// The entity becomes dormant between these calls, but their count continues.
 		for i := range 3 {
 			b.deposit("k", 1, i+1)
 			elapse(5 * time.Second)
@@ -161,9 +182,10 @@ func TestAdminTopOutlastsAnActivationButNotAMinute(t *testing.T) {
 		if top, err := b.admin().Top(t.Context(), "", 5); err != nil || len(top) != 1 || top[0].Calls != 4 {
 			t.Errorf("Top = %+v, %v, want one key with 4 calls", top, err)
 		}
+
 		elapse(time.Minute)
 		if top, err := b.admin().Top(t.Context(), "", 5); err != nil || len(top) != 0 {
-			t.Errorf("a minute later, Top = %+v, %v", top, err)
+			t.Errorf("a minute later, Top = %+v, %v, want no keys", top, err)
 		}
 	})
 }
@@ -172,12 +194,14 @@ func TestAdminRetriesAndDrops(t *testing.T) {
 	for _, alarm := range []bool{false, true} {
 		t.Run(fmt.Sprint("alarm=", alarm), func(t *testing.T) {
 			withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				// Two keys each get a row that keeps failing. The key "first%41" has the older one.
 				b.deposit("payer", 10, 10)
 				fail, amount := func(*accountTx) error { return errors.New("out of order") }, 1
 				b.onDeposit.Store(&fail)
 				b.onAlarm.Store(&fail)
 				for _, key := range []string{"first%41", "second"} {
-					if elapse(time.Millisecond); alarm {
+					elapse(time.Millisecond)
+					if alarm {
 						amount = alarmCredit
 						remind.Call(t.Context(), b.Node("n1"), key, time.Second)
 					} else {
@@ -187,8 +211,10 @@ func TestAdminRetriesAndDrops(t *testing.T) {
 				elapse(70 * time.Second) // the next attempt is more than 10 seconds away
 				rows := b.wantPending(2)
 				if p := rows[0]; p.Key != "first%41" || p.Attempts < 3 || p.Error != "out of order" || (p.Method == "") != alarm || (p.Request == nil) != alarm {
-					t.Errorf("the oldest row is %+v", p)
+					t.Errorf("the oldest row is %+v, want that of the first key, with its error and 3 or more attempts", p)
 				}
+
+				// Repair the handlers, retry the first row, and drop the second one twice.
 				b.onDeposit.Store(nil)
 				b.onAlarm.Store(nil)
 				retried, err1 := b.admin().Retry(t.Context(), "account", rows[0].ID)
@@ -197,6 +223,8 @@ func TestAdminRetriesAndDrops(t *testing.T) {
 				if err := errors.Join(err1, err2, err3); !retried || !dropped || again || err != nil {
 					t.Errorf("found %v, %v and %v, with %v; want true, true and false", retried, dropped, again, err)
 				}
+
+				// The retried row runs at once, and the dropped one never.
 				elapse(time.Second)
 				b.wantState("first%41", amount, activeKey)
 				elapse(time.Minute)
@@ -248,6 +276,7 @@ func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(5 * time.Second)
+
 		_, getErr := b.admin().Get(t.Context(), "account", b.keyOf("old"))
 		var scanErr error
 		for _, scanErr = range b.admin().Scan(t.Context(), "account") {
@@ -255,6 +284,8 @@ func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
 		if !errors.Is(getErr, entity.ErrOldHost) || !errors.Is(scanErr, entity.ErrOldHost) {
 			t.Errorf("Get and Scan fail with %v and %v, want ErrOldHost", getErr, scanErr)
 		}
+
+		// Top returns the one key that it can reach, and names both missing hosts.
 		b.Kill("n3")
 		elapse(10 * time.Second)
 		top, err := b.admin().Top(t.Context(), "account", 5)

@@ -29,6 +29,8 @@ func (b *bank) endlessBatches(key string) (batches, others *journal) {
 	return batches, others
 }
 
+// One alarm always has another batch to run, on a host with a single turn. It must let a second
+// alarm through, and otherwise keep running at full speed.
 func TestBatchesTakeTurnsAtMaxDeliveries(t *testing.T) {
 	for name, idle := range map[string]time.Duration{"active": time.Minute, "dormant": time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -36,11 +38,12 @@ func TestBatchesTakeTurnsAtMaxDeliveries(t *testing.T) {
 				batches, others := b.endlessBatches("busy")
 				b.remind("other", 5*time.Second)
 				elapse(11 * time.Second)
+
 				if runs := others.all(); len(runs) != 1 || runs[0].age > time.Second {
 					t.Errorf("got the runs %v of the other alarm, want one that is at most 1s late", runs)
 				}
 				if got := len(batches.all()); got < 90 {
-					t.Errorf("got %d batches of 100ms in 10s", got)
+					t.Errorf("got %d batches of 100ms in 10s, want at least 90", got)
 				}
 			})
 		})

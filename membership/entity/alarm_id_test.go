@@ -35,17 +35,6 @@ func (b *bank) recordAlarmIDs(failing *atomic.Bool) (ids func() []string) {
 	}
 }
 
-func (b *bank) change(key string, fn func(tx *accountTx)) {
-	b.t.Helper()
-	_, err := b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
-		fn(tx)
-		return nil, nil
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 func TestEachOccurrenceOfAnAlarmHasItsOwnID(t *testing.T) {
 	for name, between := range map[string]func(*accountTx){
 		"scheduled again": func(tx *accountTx) { tx.State.Due = time.Time{} },
@@ -57,14 +46,17 @@ func TestEachOccurrenceOfAnAlarmHasItsOwnID(t *testing.T) {
 					var failing atomic.Bool
 					failing.Store(!succeeds)
 					ids := b.recordAlarmIDs(&failing)
+
+					// Set the alarm for the same time three times, and remove it in between.
 					due := time.Now().Add(time.Second)
 					for range 3 {
 						b.change("k", func(tx *accountTx) { tx.State.Due = due })
 						elapse(10 * time.Second)
 						b.change("k", between)
 					}
+
 					if got := ids(); len(got) != 3 || got[0] == got[2] {
-						t.Errorf("three alarms for one time had the IDs %q", got)
+						t.Errorf("three alarms for one time had the IDs %q, want three different ones", got)
 					}
 				})
 			})
@@ -77,6 +69,8 @@ func TestAlarmKeepsItsIDThroughWritesDormancyAndMoves(t *testing.T) {
 		var failing atomic.Bool
 		failing.Store(true)
 		ids := b.recordAlarmIDs(&failing)
+
+		// The alarm keeps failing through a write, dormancy and a move, and then succeeds.
 		key := b.keyOf("n2")
 		b.remind(key, -time.Hour)
 		elapse(10 * time.Second)
@@ -85,6 +79,7 @@ func TestAlarmKeepsItsIDThroughWritesDormancyAndMoves(t *testing.T) {
 		b.drain("n2")
 		failing.Store(false)
 		elapse(5 * time.Minute)
+
 		b.wantBalance(key, 1+alarmCredit)
 		if got := ids(); len(got) != 1 {
 			t.Errorf("one alarm had the IDs %q", got)
@@ -121,6 +116,7 @@ func TestAlarmHasTheIDOfEarlierReleasesUnlessThatCouldRepeat(t *testing.T) {
 	})
 }
 
+// An alarm sends to 95 guests, ten in each run, and asks for the next run with Tx.Continue.
 func TestAlarmWorksInBatches(t *testing.T) {
 	type webinar struct {
 		Starts time.Time
@@ -151,14 +147,17 @@ func TestAlarmWorksInBatches(t *testing.T) {
 		if _, err := entity.Start(t.Context(), b.Node("n1"), k); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := plan.Call(t.Context(), b.Node("n1"), "k", 95); err != nil {
 			t.Fatal(err)
 		}
 		elapse(2 * time.Second)
 		b.wantBalance("guests", 95)
+
+		// With no guests left, the alarm must back off instead of spinning.
 		elapse(time.Minute)
 		if runs.Load() > 25 {
-			t.Errorf("the alarm ran %d times for 10 batches", runs.Load())
+			t.Errorf("the alarm ran %d times for 10 batches, want at most 25", runs.Load())
 		}
 	})
 }

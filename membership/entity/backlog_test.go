@@ -58,6 +58,9 @@ func TestCallsDoNotStarveMessages(t *testing.T) {
 		key, node := b.keyOf("n2"), b.Node("n1")
 		var messages atomic.Int64
 		b.slowBacklog(key, func(tx *accountTx) error { messages.Add(1); return takeASecond(tx) })
+
+		// Four callers keep the key busy for a minute. The messages take a second each, so a fair
+		// share is about 30.
 		busy := b.within(time.Minute)
 		var callers sync.WaitGroup
 		for range 4 {
@@ -71,11 +74,15 @@ func TestCallsDoNotStarveMessages(t *testing.T) {
 		if n := messages.Load(); n < 25 {
 			t.Errorf("%d messages ran in a minute, want one after each second of calls", n)
 		}
+
+		// Let the backlog finish.
 		b.onDeposit.Store(nil)
 		elapse(10 * time.Second)
 	})
 }
 
+// An entity sets slow messages aside so that calls can overtake them. If it then ends, none of
+// those messages may be lost, or be charged an attempt.
 func TestPostponedMessagesSurviveTheirEntity(t *testing.T) {
 	for name, end := range map[string]func(b *bank, stuck *atomic.Bool){
 		"drain": func(b *bank, _ *atomic.Bool) { b.drain("n2") },
@@ -93,6 +100,8 @@ func TestPostponedMessagesSurviveTheirEntity(t *testing.T) {
 					if tx.Attempt() > 1 {
 						repeated.Add(1)
 					}
+
+					// This exceeds the kind's HangTimeout, so the entity is killed.
 					if stuck.Swap(false) {
 						elapse(30 * time.Second)
 					}
@@ -101,6 +110,7 @@ func TestPostponedMessagesSurviveTheirEntity(t *testing.T) {
 					}
 					return nil
 				})
+
 				end(b, &stuck)
 				ended.Store(true)
 				elapse(2 * time.Minute)
@@ -113,6 +123,8 @@ func TestPostponedMessagesSurviveTheirEntity(t *testing.T) {
 	}
 }
 
+// Fifty messages reach one key at once, so its entity sets some aside and runs them later. Each
+// calls its own key, which must fail as a cycle instead of deadlocking.
 func TestPostponedMessageCannotCallItsOwnEntity(t *testing.T) {
 	probe := entity.Method[struct{}, struct{}]{Kind: "account", Name: "probe"}
 	var cycles atomic.Int64
@@ -125,6 +137,7 @@ func TestPostponedMessageCannotCallItsOwnEntity(t *testing.T) {
 			return none, nil
 		}),
 	}}
+
 	withBanks(t, 1, k, func(t *testing.T, b *bank) {
 		cycles.Store(0)
 		b.change("a", func(tx *accountTx) {

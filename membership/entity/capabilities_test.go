@@ -78,6 +78,9 @@ func TestWarningNamesEachFeatureThatAStoreLacks(t *testing.T) {
 				if _, err := k.Start(t.Context(), node); err != nil {
 					t.Fatal(err)
 				}
+
+				// Every store but the bare one gets a warning, with its cause and the limit on
+				// request IDs.
 				warns := func(text string) bool { return log.count("WARN", "kind=ledger", "compatibility adapter", text) > 0 }
 				for _, text := range []string{tt.cause, "2000 request IDs"} {
 					if got, want := warns(text), tt.cause != ""; got != want {
@@ -85,6 +88,7 @@ func TestWarningNamesEachFeatureThatAStoreLacks(t *testing.T) {
 					}
 				}
 
+				// Try each feature. The warning must name exactly those that fail.
 				var refused []string
 				for _, name := range slices.Sorted(maps.Keys(storeFeatures)) {
 					err := storeFeatures[name](t.Context(), node, k)

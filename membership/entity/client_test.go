@@ -21,6 +21,8 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 		if _, err := entity.Start(t.Context(), web, b.kind); !errors.Is(err, membership.ErrClient) {
 			t.Errorf("Start on a client: got error %v, want ErrClient", err)
 		}
+
+		// Each of six callers counts up its own key, with a short deadline.
 		var stop atomic.Bool
 		var callers sync.WaitGroup
 		var deposits [6]int
@@ -35,6 +37,8 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 				}
 			})
 		}
+
+		// A watch follows the first key.
 		var watched atomic.Int64
 		watching, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -45,6 +49,8 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 				}
 			}
 		}()
+
+		// Restart the hosts in turn.
 		for i, id := range []string{"n1", "n2", "n3"} {
 			elapse(300 * time.Millisecond)
 			b.drain(id)
@@ -60,6 +66,8 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 		stop.Store(true)
 		callers.Wait()
 		elapse(time.Second)
+
+		// A view, the watch and a scan all agree with the callers' counts.
 		if got, err := balance.Call(t.Context(), web, "0", struct{}{}); got != deposits[0] || watched.Load() != int64(got) || err != nil {
 			t.Errorf("the view has %d, %v, and the watch %d, want %d", got, err, watched.Load(), deposits[0])
 		}

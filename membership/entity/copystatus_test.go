@@ -19,6 +19,8 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 		ctx := t.Context()
 		from, to := filledStore(t, 4), storetest.NewMemory()
 		time.Sleep(time.Hour)
+
+		// Give three of the four alarms a status and an error.
 		for i, status := range []store.Status{store.StatusBlocked, store.StatusPostponed, store.StatusCrashed} {
 			c := store.Change{
 				QueueChange: store.QueueChange{Kind: "account", Key: strconv.Itoa(i), Delay: time.Hour, Attempts: i},
@@ -28,6 +30,7 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := entity.CopyStore(ctx, entity.CopyConfig{From: from, To: to}); err != nil {
 			t.Fatal(err)
 		}
@@ -36,6 +39,7 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 			t.Errorf("the copy has the rows %+v (error %v), want %+v", got, err, want)
 		}
 
+		// A wrapper has no columns for those, so the copy reports the three rows.
 		var log strings.Builder
 		other := struct{ entity.BulkStore }{storetest.NewMemory()}
 		_, err := entity.CopyStore(ctx, entity.CopyConfig{From: to, To: other, Logger: slog.New(slog.NewTextHandler(&log, nil))})

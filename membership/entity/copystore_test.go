@@ -44,6 +44,8 @@ func commitTo(t *testing.T, s entity.TxStore, c entity.Commit) {
 
 func TestCopiedServiceContinues(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// Stop a service that has two states, a deleted key, a future alarm and an undelivered
+		// message.
 		refuse := func(*accountTx) error { return errOverdrawn }
 		b.deposit("payer", 10, 10)
 		b.remind("sleeper", time.Hour)
@@ -70,6 +72,8 @@ func TestCopiedServiceContinues(t *testing.T) {
 			t.Errorf("the copy has the ID %q, want another than %q", id, oldID)
 		}
 
+		// On the copy, the message and the alarm commit once, and the deleted key's versions
+		// continue.
 		b.kind.Store = to
 		b.start(b.Node("n1"))
 		elapse(2 * time.Hour)

@@ -28,6 +28,7 @@ func TestDeterministicCrashFailsItsCallOnce(t *testing.T) {
 			withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				key := b.keyOf("n2")
 				b.deposit(key, 1, 1)
+
 				var runs atomic.Int64
 				_, err := b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
 					runs.Add(1)
@@ -37,6 +38,8 @@ func TestDeterministicCrashFailsItsCallOnce(t *testing.T) {
 				if !errors.Is(err, transport.ErrCrashed) || errors.Is(err, entity.ErrUnknownOutcome) || runs.Load() != 1 {
 					t.Errorf("got error %v after %d runs, want ErrCrashed after one", err, runs.Load())
 				}
+
+				// The key still works, and the crashed run has changed nothing.
 				elapse(time.Second)
 				b.deposit(key, 1, 2)
 				if n := b.hosts["n2"].Stats().Crashed; n != 1 {

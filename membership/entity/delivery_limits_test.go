@@ -68,6 +68,8 @@ func (j *journal) wantFirstAttempts(t *testing.T, n int) {
 	}
 }
 
+// Messages, alarms and their retries all share the limit. Each of 60 messages and 60 alarms fails
+// once and then succeeds, which makes 4*keys runs of one second.
 func TestMaxDeliveriesBoundsEveryPath(t *testing.T) {
 	const hosts, limit, keys = 3, 4, 60
 	withBanks(t, hosts, entity.Kind[account]{MaxDeliveries: limit}, func(t *testing.T, b *bank) {
@@ -83,6 +85,7 @@ func TestMaxDeliveriesBoundsEveryPath(t *testing.T) {
 		})
 		b.onDeposit.Store(hook)
 		b.onAlarm.Store(hook)
+
 		b.fanOut("m", keys)
 		for i := range keys {
 			b.remind("a"+strconv.Itoa(i), 0)
@@ -119,6 +122,7 @@ func TestWaitingForATurnIsNeitherAnAttemptNorHandlerTime(t *testing.T) {
 func TestWaitingForATurnDelaysNoCallAndNoDrain(t *testing.T) {
 	const keys = 20
 	withBanks(t, 2, entity.Kind[account]{MaxRate: 0.1, MaxActive: 2}, func(t *testing.T, b *bank) {
+		// At one run in 10 seconds, almost all of these messages wait for a turn.
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.fanOut("k", keys)
@@ -134,6 +138,7 @@ func TestWaitingForATurnDelaysNoCallAndNoDrain(t *testing.T) {
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("the calls and the drain took %v, want at most 3s", took)
 		}
+
 		elapse(keys * 10 * time.Second)
 		j.wantFirstAttempts(t, keys)
 	})
@@ -178,9 +183,14 @@ func TestKilledHandlerKeepsItsTurnForAWhile(t *testing.T) {
 			}
 			return nil
 		}))
+
+		// A handler takes the only turn, and never returns, even after it is killed.
 		b.flood("src", "stuck", 1)
 		elapse(time.Second)
 		b.fanOut("k", 3)
+
+		// It may still be using the limited service, so the other messages wait, but not
+		// permanently.
 		elapse(4 * time.Minute)
 		j.wantFirstAttempts(t, 0)
 		elapse(6 * time.Minute)
@@ -326,6 +336,7 @@ func TestRetryAfterIsNoAttempt(t *testing.T) {
 	})
 }
 
+// A hundred messages fail at the same instant. Jitter must spread their later attempts.
 func TestRowsThatFailTogetherReturnApart(t *testing.T) {
 	const keys = 100
 	for name, err := range map[string]error{"failure": errOverdrawn, "RetryAfter": entity.RetryAfter(10 * time.Second)} {
@@ -335,6 +346,7 @@ func TestRowsThatFailTogetherReturnApart(t *testing.T) {
 				b.onDeposit.Store(first.hook(0, err))
 				b.fanOut("k", keys)
 				elapse(40 * time.Second)
+
 				b.onDeposit.Store(later.hook(0, nil))
 				later.await(t, keys, time.Minute)
 				if most := later.mostWithin(time.Second); most > keys*6/10 {
@@ -371,6 +383,7 @@ func TestFaultsOfTheHostAreNoAttempts(t *testing.T) {
 				return nil
 			}}
 			withBanks(t, 2, faulty, func(t *testing.T, b *bank) {
+				// For ten minutes no host can start the message's handler.
 				b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
 					sent.Send(tx, "dst", order{1, 1})
 					return nil, nil
@@ -381,6 +394,7 @@ func TestFaultsOfTheHostAreNoAttempts(t *testing.T) {
 					t.Errorf("Pending = %+v, %v, want one row with the error %q", rows, err, tt.cause)
 				}
 
+				// A repaired host takes over, and its handler sees the first attempt.
 				var j journal
 				b.kind.Init = nil
 				b.kind.Handlers = append(b.handlers(), entity.Handle(sent, func(_ context.Context, tx *accountTx, _ order) (int, error) {
@@ -405,6 +419,9 @@ func TestRefusedCommitsAreNoAttempts(t *testing.T) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.onAlarm.Store(j.hook(0, nil))
+
+		// For ten minutes, the handlers of an alarm and a message succeed, but the store refuses
+		// their commits.
 		b.remind("dst", time.Second)
 		b.store.rejectsKey.Store(new("dst"))
 		b.flood("src", "dst", 1)
@@ -412,6 +429,7 @@ func TestRefusedCommitsAreNoAttempts(t *testing.T) {
 		b.store.rejectsKey.Store(nil)
 		elapse(30 * time.Second)
 
+		// Each has now committed once. They have backed off, and yet every run was a first attempt.
 		b.wantBalance("dst", 1+alarmCredit)
 		if runs := len(j.all()); runs > 80 {
 			t.Errorf("got %d runs in 10 minutes, want at most 80", runs)

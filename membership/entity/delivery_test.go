@@ -74,22 +74,6 @@ func (j *journal) wantDoubling(t *testing.T, atLeast int) {
 	}
 }
 
-// flood sends n deposits of 1 from one key to another.
-func (b *bank) flood(from, to string, n int) {
-	b.t.Helper()
-	for ; n > 0; n -= entity.MaxMessages {
-		_, err := b.run(from, func(_ context.Context, tx *accountTx) ([]byte, error) {
-			for range min(n, entity.MaxMessages) {
-				deposit.Send(tx, to, 1)
-			}
-			return nil, nil
-		})
-		if err != nil {
-			b.t.Fatal(err)
-		}
-	}
-}
-
 // restart replaces a host with one that uses the given store.
 func (b *bank) restart(id string, store entity.Store) {
 	b.hosts[id].Close()
@@ -136,6 +120,8 @@ func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
 		b.onDeposit.Store(j.hook(time.Second, nil))
 		b.flood("src", "dst", count)
 		elapse(100 * time.Second)
+
+		// The host crashes halfway through the backlog, so it cannot return its leases.
 		link.cut.Store(true)
 		b.restart("n1", b.store)
 		elapse(120 * time.Second)
@@ -149,6 +135,8 @@ func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
 
 func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// A crash is simulated by cutting the host's link to the store, and then restarting the
+		// host.
 		const poison, count = 1_000_000, 50
 		var link atomic.Pointer[faultyStore]
 		reconnect := func() {
@@ -162,6 +150,8 @@ func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
 			}
 			return nil
 		}))
+
+		// The poison precedes healthy messages to the same key.
 		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
 			deposit.Send(tx, "dst", poison)
 			for range count {
@@ -176,6 +166,7 @@ func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
 				reconnect()
 			}
 		}
+
 		// The first attempt, by the sender, has no lease that would record its crash.
 		if crashes != 5 {
 			t.Errorf("got %d crashes in 20 minutes, want 5", crashes)
@@ -187,6 +178,8 @@ func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
 	})
 }
 
+// The backoff of a failing alarm keeps doubling, whatever else happens to its key. Each disturbance
+// is called once a second.
 func TestAlarmHasOneSchedule(t *testing.T) {
 	disturbances := map[string]func(b *bank, key string, second int){
 		"none":   func(*bank, string, int) {},
@@ -206,6 +199,7 @@ func TestAlarmHasOneSchedule(t *testing.T) {
 			b.wantBalance(key, 0)
 		},
 	}
+
 	for name, disturb := range disturbances {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 2, storeMode, entity.Kind[account]{Idle: 2 * time.Second}, func(t *testing.T, b *bank) {
@@ -217,6 +211,7 @@ func TestAlarmHasOneSchedule(t *testing.T) {
 					disturb(b, key, second)
 					elapse(time.Second)
 				}
+
 				j.wantDoubling(t, 7)
 			})
 		})
@@ -255,11 +250,14 @@ func TestAlarmDoesNotSpinWhileCommitsFail(t *testing.T) {
 		var j journal
 		b.onAlarm.Store(j.hook(time.Millisecond, nil))
 		b.remind("a", time.Second)
+
+		// The handler succeeds, but its commits fail, which must also cause a backoff.
 		s.readOnly.Store(true)
 		elapse(time.Minute)
 		if runs := len(j.all()); runs < 5 || runs > 8 {
 			t.Errorf("got %d runs in a minute, want about 6", runs)
 		}
+
 		s.readOnly.Store(false)
 		elapse(time.Minute)
 		b.wantBalance("a", alarmCredit)
@@ -278,6 +276,8 @@ func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 		b.onDeposit.Store(deposits.hook(time.Millisecond, errOverdrawn))
 		b.remind("a", time.Second)
 		b.flood("src", "a", messages)
+
+		// For a minute every commit fails slowly, while callers keep writing the key.
 		s.readOnly.Store(true)
 		var wg sync.WaitGroup
 		for range callers {
@@ -286,6 +286,8 @@ func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 		wg.Wait()
 		s.readOnly.Store(false)
 		elapse(time.Second)
+
+		// A backoff that doubles from one second allows 7 runs in that time.
 		if runs := len(alarms.all()); runs == 0 || runs > 7 {
 			t.Errorf("got %d runs of the alarm, want 1 to 7", runs)
 		}
@@ -339,7 +341,8 @@ func TestDroppedMessageThatWaitsDoesNotRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(time.Minute)
-		if b.wantBalance("dst", 50); len(j.all()) != 50 {
+		b.wantBalance("dst", 50)
+		if len(j.all()) != 50 {
 			t.Errorf("got %d runs, want 50", len(j.all()))
 		}
 	})
@@ -419,6 +422,9 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 			elapse(100 * time.Millisecond)
 			return nil
 		}))
+
+		// Two keys get backlogs of 200 seconds. An alarm and a failing message must keep their
+		// schedules.
 		b.remind("dormant", 10*time.Second)
 		b.flood("src", "hot1", backlog)
 		b.flood("src", "hot2", backlog)
@@ -433,9 +439,10 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 		}
 		for _, key := range []string{"hot1", "hot2"} {
 			if got := b.stored()[key]; got < 180 {
-				t.Errorf("%s has handled %d messages of 100ms in 20s", key, got)
+				t.Errorf("%s has handled %d messages of 100ms in 20s, want at least 180", key, got)
 			}
 		}
+
 		b.onDeposit.Store(nil)
 		elapse(time.Minute)
 		b.wantBalance("hot1", backlog)
@@ -457,6 +464,8 @@ func TestSlowAlarmsDelayNoOtherKey(t *testing.T) {
 			}
 			return (*record)(tx)
 		}))
+
+		// The quick alarm becomes due while 600 slow ones are running.
 		for i := range 600 {
 			b.remind("slow"+strconv.Itoa(i), time.Minute)
 		}
@@ -477,6 +486,9 @@ func TestMaxDeliveriesLimitsConcurrentAlarms(t *testing.T) {
 			b.remind(strconv.Itoa(i), 5*time.Second)
 		}
 		elapse(7*time.Second + keys/limit*time.Second)
+
+		// Each run takes a second, so a run must start at least a second after the limit-th one
+		// before it.
 		runs := j.all()
 		if len(runs) != keys {
 			t.Fatalf("got %d runs, want %d", len(runs), keys)
@@ -495,6 +507,8 @@ func TestKeysTakeTurnsAtMaxDeliveries(t *testing.T) {
 		var j journal
 		b.onAlarm.Store(j.hook(0, nil))
 		b.onDeposit.Store(new(journal).hook(10*time.Millisecond, nil))
+
+		// The alarm becomes due early in a backlog of 30 seconds, which has the only turn.
 		b.flood("src", "hot", backlog)
 		b.remind("other", 3*time.Second)
 		elapse(time.Minute)
@@ -513,12 +527,16 @@ func TestHandlerSeesItsAttemptAndAge(t *testing.T) {
 		if r := calls.all()[0]; r.attempt != 1 || r.age != 0 {
 			t.Errorf("a call saw attempt %d and age %v, want 1 and 0", r.attempt, r.age)
 		}
+
+		// A message and an alarm keep failing. Their attempts count from 1, and their ages from
+		// now.
 		b.onDeposit.Store(messages.hook(0, errOverdrawn))
 		b.onAlarm.Store(alarms.hook(0, errOverdrawn))
 		began := time.Now()
 		b.pay("src", "dst", 1)
 		b.remind("a", 0)
 		elapse(20 * time.Second)
+
 		for name, runs := range map[string][]journalRun{"message": messages.all(), "alarm": alarms.all()} {
 			if len(runs) < 5 {
 				t.Errorf("the %s ran %d times, want at least 5", name, len(runs))
@@ -607,6 +625,8 @@ func TestRowsOfAKindWithoutHostAreReported(t *testing.T) {
 			Send: []entity.Message{{ID: strings.Repeat("a", 32), Kind: "renamed", Key: "k", Method: "m"}},
 		})
 		elapse(2 * time.Minute)
+
+		// counts sums the rows that the nodes report as unhosted. Only one node may report each.
 		counts := func() (messages, alarms int) {
 			for id, h := range b.hosts {
 				if s := h.Stats(); s.Messages+s.LateAlarms > 0 {
@@ -625,6 +645,8 @@ func TestRowsOfAKindWithoutHostAreReported(t *testing.T) {
 		if messages, alarms := counts(); messages != 1 || alarms != 1 {
 			t.Errorf("the hosts count %d messages and %d alarms, want 1 of each", messages, alarms)
 		}
+
+		// An operator can list and drop them, although no node hosts their kind.
 		rows, listErr := b.admin().Pending(t.Context(), "renamed", 10)
 		if err := errors.Join(err, listErr); err != nil || len(rows) != 2 || rows[0].Kind != "renamed" {
 			t.Fatalf("Pending = %+v, %v, want both rows", rows, err)

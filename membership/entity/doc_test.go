@@ -48,7 +48,7 @@
 //	gate, pause    delivery_limits, alarm_batches, parking
 //	handoff, keys  handoff*, failover, fork, shutdown, drain_handlers, member_removal
 //	health, store  store_health, store_identity, store_latency, store_clock, store_mismatch
-//	outbox         outbox, delivery, memory_delivery, scheduler, holds, lease_*, polling, parking
+//	outbox         outbox, delivery, memory_delivery, scheduler, holds, rests, lease_*, polling
 //	route          client, conflicts, errors
 //
 // The files schedule_test.go and schedule_*_test.go combine these features in seeded schedules of

@@ -151,6 +151,8 @@ func TestBadDocumentFailsOnlyItsUpdate(t *testing.T) {
 			for _, call := range []func(){
 				func() { b.deposit(key, 1, 1) },
 				func() { b.remind(key, time.Hour) },
+
+				// This deposit would bring the balance to the value whose document is bad.
 				func() { b.depositWithID("n1", key, "", bad-1, 0, entity.ErrDocument) },
 				func() { b.wantBalance(key, 1) },
 			} {
@@ -158,6 +160,7 @@ func TestBadDocumentFailsOnlyItsUpdate(t *testing.T) {
 				elapse(time.Millisecond)
 			}
 			calls.Wait()
+
 			b.wantDocuments(documents{key: "1"})
 			if s := b.hosts["n1"].Stats(); s.StoreErrors != 0 {
 				t.Errorf("balance %d: got %d errors of the store", bad, s.StoreErrors)
@@ -182,6 +185,8 @@ func TestMessageWithARejectedDocumentIsParked(t *testing.T) {
 
 func TestLoadRepairsADocumentAndSurvivesABadOne(t *testing.T) {
 	withDocumentBank(t, entity.Kind[account]{}, func(t *testing.T, b documentBank) {
+		// A release without documents writes these balances. The first key keeps an outdated
+		// document, and the others get values that can have none.
 		balances := map[string]int{"stale": 7, "rejected": rejectedBalance, "panicking": panickingBalance}
 		b.deposit("stale", 1, 1)
 		b.deployDocument(nil)
@@ -189,12 +194,17 @@ func TestLoadRepairsADocumentAndSurvivesABadOne(t *testing.T) {
 		for key, n := range balances {
 			b.deposit(key, n, n)
 		}
+
+		// With documents again, a load repairs the first. The others still serve calls that change
+		// nothing.
 		b.deployDocument(accountDocument)
 		for key, n := range balances {
 			b.wantBalance(key, n)
 			b.depositWithID("n1", key, "changes nothing", 0, n, nil)
 		}
 		b.wantDocuments(documents{"stale": "7"})
+
+		// An update to a valid balance writes each document.
 		for key, n := range balances {
 			b.deposit(key, 2-n, 2)
 		}
@@ -204,6 +214,7 @@ func TestLoadRepairsADocumentAndSurvivesABadOne(t *testing.T) {
 
 func TestRolloutToAStoreWritesDocuments(t *testing.T) {
 	withDocumentBank(t, entity.Kind[account]{}, func(t *testing.T, b documentBank) {
+		// Start over in memory mode.
 		b.kind.Store, b.kind.Document = nil, nil
 		for _, h := range b.hosts {
 			h.Close()
@@ -214,6 +225,8 @@ func TestRolloutToAStoreWritesDocuments(t *testing.T) {
 		}
 		b.deposit("k", 1, 1)
 		b.deposit("rejected", rejectedBalance, rejectedBalance)
+
+		// The import writes the documents, and keeps a state whose document is rejected.
 		b.kind.Store = b.store
 		b.deployDocument(accountDocument)
 		b.wantDocuments(documents{"k": "1"})

@@ -110,6 +110,8 @@ func TestCallToADormantKeyOnlyWrites(t *testing.T) {
 	})
 }
 
+// The host remembers a balance of 5 for a dormant key, but another process has stored 100. Every
+// use of the key must build on the 100.
 func TestStaleDormantRecordReachesNoCaller(t *testing.T) {
 	tests := map[string]func(b *dormantBank){
 		"write":     func(b *dormantBank) { b.deposit("key", 1, 101) },
@@ -146,6 +148,7 @@ func TestStaleDormantRecordReachesNoCaller(t *testing.T) {
 			b.wantBalance("key", 101)
 		},
 	}
+
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
@@ -174,6 +177,7 @@ func TestDormantRecordDoesNotUndoADeletion(t *testing.T) {
 			return err
 		},
 	}
+
 	for name, remove := range deletions {
 		t.Run(name, func(t *testing.T) {
 			withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
@@ -181,6 +185,8 @@ func TestDormantRecordDoesNotUndoADeletion(t *testing.T) {
 					t.Fatal(err)
 				}
 				b.awaitDormancy()
+
+				// The key starts from zero, and not from the balance of 5 that the host remembered.
 				b.deposit("key", 1, 1)
 			})
 		})
@@ -223,11 +229,14 @@ func TestDormantRecordIsNotUsed(t *testing.T) {
 
 func TestDormantRecordKeepsTheAlarm(t *testing.T) {
 	withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
+		// A deposit builds on the remembered record, with no read and one run. It must keep the
+		// alarm.
 		b.remind("key", time.Minute)
 		b.awaitDormancy()
 		b.deposit("key", 1, 6)
 		b.wantCounts(0, 1)
 
+		// After the alarm has run, the next such deposit must not bring it back.
 		elapse(time.Minute)
 		b.awaitDormancy()
 		b.deposit("key", 1, 7+alarmCredit)

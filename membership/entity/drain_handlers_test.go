@@ -90,6 +90,7 @@ func (s *shop) startJobs(work time.Duration) {
 	s.wantJobs(shopOrders, 2*shopOrders)
 }
 
+// wantJobs checks the number of jobs that have started, and of the rows that remain in the store.
 func (s *shop) wantJobs(runs, rows int) {
 	s.t.Helper()
 	gotRuns, gotRows := int(s.runs.Load()), len(allPages(s.t, s.store.ReadQueue))
@@ -127,6 +128,7 @@ func (s *shop) stop(hosts []string, gap, timeout time.Duration) {
 	nodes.Wait()
 }
 
+// All hosts drain while jobs of orders are running, each of which has yet to read a price.
 func TestStopLetsItsJobsReadOtherEntities(t *testing.T) {
 	const everywhere = "n1/order n1/price n2/order n2/price n3/order n3/price"
 	for name, tt := range map[string]struct {
@@ -149,11 +151,15 @@ func TestStopLetsItsJobsReadOtherEntities(t *testing.T) {
 			hosts := strings.Fields(tt.hosts)
 			withShop(t, tt.prices, hosts, func(t *testing.T, s *shop) {
 				s.startJobs(4 * time.Second)
+
 				began := time.Now()
 				s.stop(hosts, tt.gap, tt.timeout)
 				if took := time.Since(began); took > 6*time.Second {
 					t.Errorf("the stop took %v, want little more than the 3 s that its jobs had left", took)
 				}
+
+				// The running job of each order has finished, and its waiting one is still in the
+				// store.
 				s.wantJobs(shopOrders, shopOrders)
 			})
 		})
@@ -180,6 +186,8 @@ func TestDrainOfTheLastHostFinishesItsCallAndStartsNoOther(t *testing.T) {
 	withShop(t, storeMode, []string{"n1/order", "n1/price"}, func(t *testing.T, s *shop) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
+		// Three calls of 3 seconds start a second apart. The drain begins after the first.
 		var calls sync.WaitGroup
 		client := s.Node("n2")
 		for i := range 3 {
@@ -190,10 +198,12 @@ func TestDrainOfTheLastHostFinishesItsCallAndStartsNoOther(t *testing.T) {
 				}
 			})
 		}
+
 		elapse(500 * time.Millisecond)
 		s.drain("n1/order", 4*time.Second)
 		s.wantJobs(1, 0)
 
+		// The other two have waited for a new host.
 		s.start("n2/order")
 		calls.Wait()
 		s.wantJobs(3, 0)
@@ -210,6 +220,9 @@ func TestLongJobOfADrainingHostDelaysNoOtherKey(t *testing.T) {
 				s.startJobs(20 * time.Second)
 				go s.hosts["n1/order"].Drain(t.Context())
 				elapse(time.Second)
+
+				// While the drain waits for those jobs, a host becomes ready, and new keys get
+				// instant jobs.
 				err := takeOver(s)
 				for i := range shopOrders {
 					err = errors.Join(err, fillOrder.Enqueue(t.Context(), s.store, fmt.Sprint("new", i), 0))
@@ -217,6 +230,9 @@ func TestLongJobOfADrainingHostDelaysNoOtherKey(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
+				// The new jobs have run. Each old key still has the rows of its running and its
+				// waiting job.
 				elapse(3 * time.Second)
 				s.wantJobs(2*shopOrders, 2*shopOrders)
 				elapse(40 * time.Second)

@@ -79,6 +79,8 @@ func TestFailedInitKeepsTheState(t *testing.T) {
 	})
 }
 
+// The handler returns a count that is local to one run of Init, so it is always 1. The state counts
+// all 20 calls.
 func TestDormantAfterCallRunsInitForEachCall(t *testing.T) {
 	init := func(_ context.Context, e *entity.Entity[tally]) error {
 		calls := 0
@@ -95,6 +97,8 @@ func TestDormantAfterCallRunsInitForEachCall(t *testing.T) {
 	})
 }
 
+// These keys could collide if a server's name escaped or shortened them carelessly. No key may
+// appear in a server's label.
 func TestAnyKeyHasItsOwnEntityAndNoLabel(t *testing.T) {
 	long := strings.Repeat("x", entity.MaxKeyLen-1)
 	keys := []string{"a@b", "a%40b", "a/b", "\xff", "\xfe", "\x00", "\u00e9", long + "a", long + "b", strings.Repeat("@", 100)}
@@ -102,15 +106,18 @@ func TestAnyKeyHasItsOwnEntityAndNoLabel(t *testing.T) {
 		for _, key := range keys {
 			f.want("n1", key, "inc", 1)
 		}
+
 		for _, name := range f.Node("n2").Kernel().Names() {
 			if label := genserver.Label(name); strings.HasPrefix(name, "$tally") && label != "$tally" && label != "$tally:host" {
 				t.Errorf("server %q has the label %q", name, label)
 			}
 		}
+
 		f.drain("n2")
 		for _, key := range keys {
 			f.want("n2", key, "inc", 2)
 		}
+
 		f.wantErr("n1", "", "inc", 0, entity.ErrKey)
 		f.wantErr("n1", long+"ab", "inc", 0, entity.ErrKey)
 		f.wantErr("n1", "a", "unknown", 0, transport.ErrNoHandler)
@@ -121,6 +128,8 @@ func TestIdleEntityBecomesDormantAndThenExpires(t *testing.T) {
 	withFixture(t, 1, entity.Kind[tally]{Idle: time.Minute, Expire: time.Hour, Pinned: []string{"pin"}}, func(t *testing.T, f *fixture) {
 		f.want("n1", "pin", "inc", 1)
 		f.want("n1", "never updated", "read", 0)
+
+		// Calls within Idle keep "a" active. A key without a state leaves nothing when it stops.
 		for i := range 3 {
 			f.want("n1", "a", "inc", i+1)
 			elapse(59 * time.Second)
@@ -128,6 +137,8 @@ func TestIdleEntityBecomesDormantAndThenExpires(t *testing.T) {
 		f.wantStats("n1", entity.Stats{Active: 2})
 		elapse(16 * time.Second)
 		f.wantStats("n1", entity.Stats{Active: 1, Dormant: 1})
+
+		// The state lasts until Expire has passed since its last call. A pinned one never expires.
 		elapse(58 * time.Minute)
 		f.want("n1", "a", "inc", 4)
 		elapse(76 * time.Minute)
@@ -195,6 +206,8 @@ func TestFullQueuesRefuseCalls(t *testing.T) {
 	slowInit := func(context.Context, *entity.Entity[tally]) error { elapse(time.Second); return nil }
 	withFixture(t, 1, entity.Kind[tally]{MaxQueue: 2, Init: slowInit}, func(t *testing.T, f *fixture) {
 		var wg sync.WaitGroup
+
+		// overload fills a queue with one call for each of the keys, all of which must succeed.
 		overload := func(event string, accepted ...string) {
 			for _, key := range accepted {
 				wg.Go(func() {
@@ -205,12 +218,16 @@ func TestFullQueuesRefuseCalls(t *testing.T) {
 				synctest.Wait()
 			}
 		}
+
 		overload("inc", "a", "b") // both wait for activation
 		f.wantErr("n1", "c", "inc", 0, transport.ErrOverload)
 		wg.Wait()
+
 		overload("sleep", "a", "a", "a") // one runs and two are queued
 		f.wantErr("n1", "a", "inc", 0, transport.ErrOverload)
 		wg.Wait()
+
+		// Only the four accepted calls to "a" have counted.
 		f.want("n1", "a", "read", 4)
 		elapse(20 * time.Second)
 		f.wantStats("n1", entity.Stats{Active: 2, Refused: 2})
@@ -218,6 +235,7 @@ func TestFullQueuesRefuseCalls(t *testing.T) {
 }
 
 func TestTimersRunAsUpdatesAndDoNotPreventIdling(t *testing.T) {
+	// The first timer always fails, so its change is rolled back. The second stops itself at 3.
 	init := func(_ context.Context, e *entity.Entity[tally]) error {
 		e.Every(time.Second, func(_ context.Context, s *tally) error { s.N += 100; return errTallyRefused })
 		var stop func()
@@ -229,9 +247,12 @@ func TestTimersRunAsUpdatesAndDoNotPreventIdling(t *testing.T) {
 		})
 		return nil
 	}
+
 	inBothModes(t, entity.Kind[tally]{Init: init, Idle: 10 * time.Second}, func(t *testing.T, f *fixture, key string) {
 		f.want("n1", key, "read", 0)
 		f.wantErr("n1", key, "$timer", 2, transport.ErrDenied)
+
+		// The entity becomes idle although the first timer still fires.
 		elapse(13 * time.Second)
 		if n := f.host("n2").Stats().Active; n != 0 {
 			t.Errorf("%d entities are active, want 0", n)
@@ -255,6 +276,8 @@ func TestUnencodableStateIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
+		// Request 0 puts a channel in the state, and request 1 a slice that is too large.
 		for i, want := range []error{entity.ErrBadState, entity.ErrStateTooLarge} {
 			if _, err := entity.Call[bool](t.Context(), h.Client(), "a", "set", i); !errors.Is(err, want) {
 				t.Errorf("got error %v, want %v", err, want)
@@ -266,6 +289,8 @@ func TestUnencodableStateIsRefused(t *testing.T) {
 func TestInvalidUseIsReported(t *testing.T) {
 	withFixture(t, 1, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		c, init := f.Node("n1"), f.kind.Init
+
+		// Each kind has one fault: in its name, its handlers, a limit or a pinned key.
 		for _, k := range []entity.Kind[tally]{
 			{Init: init}, {Name: "a/b", Init: init}, {Name: strings.Repeat("a", 65), Init: init}, {Name: "a"},
 			{Name: "a", Init: init, Idle: -1}, {Name: "a", Init: init, MaxKeys: -1},
@@ -278,7 +303,12 @@ func TestInvalidUseIsReported(t *testing.T) {
 		if _, err := entity.Start(t.Context(), c, f.kind); !errors.Is(err, transport.ErrNameTaken) {
 			t.Errorf("second Start: got error %v, want ErrNameTaken", err)
 		}
+
+		// A fencing token needs a store.
 		f.wantErr("n1", "a", "fence", 0, entity.ErrNoStore)
+
+		// None of these clients delivers its call. Only the one that waits for a host reaches its
+		// deadline.
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		for want, client := range map[error]*entity.Client{

@@ -60,6 +60,9 @@ func TestEraseLeavesNothingInTheStore(t *testing.T) {
 				}
 				return d.Erase(ctx, "plan", "k")
 			}
+
+			// Spread the address to the state, a document, a kept reply, a delayed message and a
+			// running one.
 			k := addresses()
 			k.Document = func(address *string) any { return *address }
 			deploy(d, k)
@@ -73,6 +76,8 @@ func TestEraseLeavesNothingInTheStore(t *testing.T) {
 			d.must(slowSet.Enqueue(ctx, db, "k", erasedMarker))
 			elapse(time.Second)
 
+			// Search the whole store after the erasure. The second round shows that nothing has
+			// come back.
 			for _, want := range []bool{true, false} {
 				if found, err := erase(); found != want || err != nil {
 					t.Errorf("%+v: Erase = %t, %v, want %t", tt, found, err, want)
@@ -91,11 +96,13 @@ func TestEraseLeavesNothingInTheStore(t *testing.T) {
 				}
 				elapse(30 * time.Second)
 			}
+
+			// The other key keeps its rows. The request ID is still known, but its reply is gone.
 			if rows, err := d.Pending(ctx, "plan", 10); err != nil || len(rows) != 2 || rows[0].Error != "kept@example.com" {
 				t.Errorf("got the rows %+v, %v, want the two of the other key", rows, err)
 			}
 			if _, err := setAddress.CallWithID(ctx, d.nodes[0], "k", "id", erasedMarker); !errors.Is(err, genserver.ErrBadReply) {
-				t.Errorf("a repeated request got the error %v", err)
+				t.Errorf("a repeated request got the error %v, want ErrBadReply", err)
 			}
 		})
 	}
@@ -121,6 +128,8 @@ func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
 		ctx := t.Context()
 		deploy(d, addresses())
 		d.must(d.Pause(ctx, "plan"))
+
+		// During the pause, these messages wait in the memory of the sender's host.
 		send := entity.Method[string, int]{Kind: "sender", Name: "send"}
 		_, err := entity.Start(ctx, d.nodes[1], entity.Kind[int]{Name: "sender", Handlers: []entity.Handler[int]{
 			entity.Handle(send, func(_ context.Context, tx *entity.Tx[int], address string) (int, error) {
@@ -132,13 +141,16 @@ func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
 		d.must(err)
 		_, err = send.Call(ctx, d.nodes[1], "k", erasedMarker)
 		d.must(err)
+
 		_, err = d.Erase(ctx, "plan", "k")
 		d.must(err)
 		d.must(d.Resume(ctx, "plan"))
 		elapse(time.Minute)
+
+		// Only the message to the other key has arrived.
 		for key, want := range map[string]bool{"k": false, "other": true} {
-			if s, err := d.Get(ctx, "plan", key); err != nil || len(s.State) > 0 != want {
-				t.Errorf("key %s has the state %q, %v", key, s.State, err)
+			if s, err := d.Get(ctx, "plan", key); err != nil || (len(s.State) > 0) != want {
+				t.Errorf("key %s has the state %q, %v; want a state: %t", key, s.State, err, want)
 			}
 		}
 	})

@@ -52,6 +52,8 @@ func TestHandlerErrorKeepsItsMessage(t *testing.T) {
 						t.Errorf("%s: error %q does not match its cause, or is safe to retry", how, err)
 					}
 				}
+
+				// The text is the same for a remote caller and a local one, through every API.
 				key := f.keysOf("n2", 1)[0]
 				for _, from := range []string{"n1", "n2"} {
 					_, err := f.call(from, key, "fail", 0)

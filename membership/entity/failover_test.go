@@ -40,6 +40,8 @@ func (f *fixture) waitDown(id string) {
 	}
 }
 
+// The host n3 is frozen for less than the delay. Calls to its keys must wait for it, so no tally
+// starts again from zero.
 func TestFailoverDelayOutlastsAPartition(t *testing.T) {
 	for name, meanwhile := range map[string]func(*fixture){
 		"calls":         func(*fixture) {},
@@ -50,9 +52,11 @@ func TestFailoverDelayOutlastsAPartition(t *testing.T) {
 			withVariants(t, memoryVariants, 3, delayed, func(t *testing.T, f *fixture) {
 				f.incAll("n1", 20, 1)
 				kept := f.keysOf("n1", 30)[29]
+
 				f.Network().Freeze("n3")
 				f.waitDown("n3")
 				f.want("n1", kept, "inc", 1) // a new key that has not changed its owner
+
 				var wg sync.WaitGroup
 				wg.Go(func() { meanwhile(f) })
 				wg.Go(func() { elapse(2 * time.Second); f.incAll("n1", 20, 2) })
@@ -79,6 +83,9 @@ func TestFailoverDelayEnds(t *testing.T) {
 				f.want("n1", key, "inc", 1)
 				tt.fail(f)
 				f.waitDown("n3")
+
+				// The call waits until the delay ends. The state was lost with n3, so the tally is
+				// 1 again.
 				began := time.Now()
 				if n, err := f.callWithin(time.Minute, "n1", key, "inc", 0); n != 1 || err != nil || time.Since(began) < tt.min || time.Since(began) > tt.max {
 					t.Errorf("got %d, %v after %v, want 1 after %v to %v", n, err, time.Since(began), tt.min, tt.max)
@@ -184,6 +191,8 @@ func TestStateOfAnEstablishedRingDoesNotYieldToAnOlderOne(t *testing.T) {
 	})
 }
 
+// A state that was created on a standalone node loses a merge by default. That must end once its
+// host has settled in a cluster.
 func TestStateOfAFirstNodeStopsYieldingOnceItHasSettled(t *testing.T) {
 	withVariants(t, memoryVariants, 0, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		f.start(f.Add("n1"))
@@ -192,6 +201,8 @@ func TestStateOfAFirstNodeStopsYieldingOnceItHasSettled(t *testing.T) {
 		f.incAll("n1", 20, 2)
 		f.WaitAgree()
 		elapse(time.Second)
+
+		// A partition creates a second tally of 1. The owner's tally of 2 must win.
 		key := f.keysOf("n1", 1)[0]
 		f.Partition("n2")
 		f.WaitAgree()
@@ -213,6 +224,8 @@ func TestRolloutToAStoreKeepsEveryState(t *testing.T) {
 			}
 			return run()
 		})
+
+		// Restart each host with the store. After each restart, all 40 tallies must continue.
 		for i, id := range []string{"n1", "n2", "n3"} {
 			f.drain(id)
 			f.host(id).Close()
@@ -225,6 +238,8 @@ func TestRolloutToAStoreKeepsEveryState(t *testing.T) {
 				t.Errorf("%s discarded %d states", id, s.Discarded)
 			}
 		}
+
+		// The rollout cannot be reversed.
 		f.kind.Store = nil
 		if _, err := entity.Start(t.Context(), f.member("n4"), f.kind); !errors.Is(err, entity.ErrConfig) {
 			t.Errorf("a host without the store: got error %v, want ErrConfig", err)
@@ -238,6 +253,9 @@ func TestKeysInTheStoreDoNotRestartInMemory(t *testing.T) {
 		f.kind.Store = storetest.NewMemory()
 		f.start(f.member("n2"))
 		f.incAll("n1", 20, 2)
+
+		// The only host with the store drains. Calls to its keys must wait for it, because n1 would
+		// start them from zero.
 		f.drain("n2")
 		var wg sync.WaitGroup
 		wg.Go(func() { f.incAll("n1", 20, 3) })
@@ -256,6 +274,8 @@ func TestResumeUndoesADrain(t *testing.T) {
 		drained := make(chan error)
 		go func() { drained <- f.host("n2").Drain(t.Context()) }() // has no receiver
 		elapse(time.Second)
+
+		// Resume undoes both the waiting drain of n2 and the finished one of n1.
 		for _, id := range []string{"n2", "n1"} {
 			if err := f.host(id).Resume(t.Context()); err != nil {
 				t.Fatal(err)
@@ -265,6 +285,8 @@ func TestResumeUndoesADrain(t *testing.T) {
 			t.Error("a drain that was undone succeeded")
 		}
 		f.incAll("n1", 20, 2)
+
+		// An operator cannot undo a drain that the program has begun.
 		f.drain("n2")
 		if err := (membership.Operator{Kernel: f.Node("n1").Kernel(), Node: "n2"}).Resume(t.Context()); err == nil {
 			t.Error("an operator undid the program's drain")
@@ -316,11 +338,15 @@ func TestFailoverDelayAppliesDuringARollout(t *testing.T) {
 	withVariants(t, memoryVariants, 1, delayed, func(t *testing.T, f *fixture) {
 		f.start(f.member("n2"))
 		f.incAll("n1", 20, 1)
+
+		// Only n1 gets the store, so n2 keeps its states in memory.
 		f.drain("n1")
 		f.host("n1").Close()
 		f.kind.Store = storetest.NewMemory()
 		f.start(f.Node("n1"))
 		elapse(time.Second)
+
+		// While n2 is down, n1 must not create those keys in the store.
 		f.Network().Freeze("n2")
 		f.waitDown("n2")
 		time.AfterFunc(3*time.Second, func() { f.Network().Thaw("n2") })
@@ -335,12 +361,15 @@ func TestFailoverDelayOutlivesTheHostsThatStartedIt(t *testing.T) {
 		f.Network().Freeze("n3")
 		f.waitDown("n3")
 		elapse(time.Second)
+
 		for _, id := range []string{"n1", "n2"} { // a rolling restart that does not wait for Drain
 			f.host(id).Close()
 			elapse(500 * time.Millisecond)
 			f.start(f.Node(id))
 			elapse(500 * time.Millisecond)
 		}
+
+		// The new hosts must also wait for n3, which returns with the tally of 1.
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if n, err := f.callWithin(time.Minute, "n1", key, "inc", 0); n != 2 || err != nil {
@@ -360,6 +389,9 @@ func TestHungMergeIsCounted(t *testing.T) {
 		f = fixture
 		key := f.keysOf("n1", 1)[0]
 		f.want("n1", key, "inc", 1)
+
+		// A partition gives the key a second state. Merge hangs and is killed, so that state is
+		// discarded.
 		f.Partition("n2")
 		f.WaitAgree()
 		f.want("n2", key, "inc", 1)

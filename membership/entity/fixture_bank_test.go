@@ -2,6 +2,7 @@ package entity_test
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -177,6 +178,7 @@ func (b *bank) handlers() []entity.Handler[account] {
 	}
 }
 
+// start starts a host of b.kind, which a test may have changed, on a node.
 func (b *bank) start(c *membership.Cluster) {
 	b.t.Helper()
 	h, err := entity.Start(b.t.Context(), c, b.kind)
@@ -193,6 +195,7 @@ func (b *bank) drain(id string) {
 	}
 }
 
+// within returns a context that ends after d.
 func (b *bank) within(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(b.t.Context(), d)
 	b.t.Cleanup(cancel)
@@ -216,6 +219,7 @@ func (b *bank) deposit(key string, n, want int) {
 	}
 }
 
+// wantBalance checks a balance with a view from n1, which activates the key.
 func (b *bank) wantBalance(key string, want int) {
 	b.t.Helper()
 	if got, err := balance.Call(b.t.Context(), b.Node("n1"), key, struct{}{}); got != want || err != nil {
@@ -223,6 +227,7 @@ func (b *bank) wantBalance(key string, want int) {
 	}
 }
 
+// remind sets the alarm of key for d from now.
 func (b *bank) remind(key string, d time.Duration) {
 	b.t.Helper()
 	if _, err := remind.Call(b.t.Context(), b.Node("n1"), key, d); err != nil {
@@ -250,4 +255,82 @@ func (b *bank) stored() map[string]int {
 		balances[item.Key] = item.State.Balance
 	}
 	return balances
+}
+
+// change commits fn as a transaction of key.
+func (b *bank) change(key string, fn func(tx *accountTx)) {
+	b.t.Helper()
+	_, err := b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
+		fn(tx)
+		return nil, nil
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// pay withdraws an amount from one key, which sends it to another as a message.
+func (b *bank) pay(from, to string, amount int) {
+	b.t.Helper()
+	if _, err := pay.Call(b.t.Context(), b.Node("n1"), from, payment{to, amount}); err != nil {
+		b.t.Error(err)
+	}
+}
+
+// flood sends n deposits of 1 from one key to another.
+func (b *bank) flood(from, to string, n int) {
+	b.t.Helper()
+	for ; n > 0; n -= entity.MaxMessages {
+		_, err := b.run(from, func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range min(n, entity.MaxMessages) {
+				deposit.Send(tx, to, 1)
+			}
+			return nil, nil
+		})
+		if err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+// enqueueEach adds n deposits of 1 for each key.
+func (b *bank) enqueueEach(n int, keys ...string) {
+	b.t.Helper()
+	for _, key := range slices.Repeat(keys, n) {
+		if err := deposit.Enqueue(b.t.Context(), b.store, key, 1); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+// succeed ends the test unless err is nil.
+func (b *bank) succeed(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// admin returns an Admin whose requests enter at n1.
+func (b *bank) admin() entity.Admin { return entity.Admin{Kernel: b.Node("n2").Kernel(), Node: "n1"} }
+
+// operator returns an Admin whose requests enter at the node id.
+func (b *bank) operator(id string) entity.Admin {
+	return entity.Admin{Kernel: b.Node(id).Kernel(), Node: id}
+}
+
+// pause pauses the messages and alarms of all accounts, as an operator does.
+func (b *bank) pause() {
+	b.t.Helper()
+	if err := b.operator("n1").Pause(b.within(time.Minute), "account"); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// resume resumes the messages and alarms of all accounts, as an operator does.
+func (b *bank) resume() {
+	b.t.Helper()
+	if err := b.operator("n1").Resume(b.within(time.Minute), "account"); err != nil {
+		b.t.Fatal(err)
+	}
 }

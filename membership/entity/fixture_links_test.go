@@ -275,6 +275,7 @@ func (f *linkedFixture) load(d time.Duration) (failures []error) {
 	return failures
 }
 
+// wantNoFailures runs load for d, and checks that every call succeeds.
 func (f *linkedFixture) wantNoFailures(when string, d time.Duration) {
 	f.t.Helper()
 	if failures := f.load(d); len(failures) > 0 {
@@ -282,6 +283,7 @@ func (f *linkedFixture) wantNoFailures(when string, d time.Duration) {
 	}
 }
 
+// wantLines checks the number of log lines, of all nodes, that contain all the parts.
 func (f *linkedFixture) wantLines(want int, parts ...string) {
 	f.t.Helper()
 	if got := f.log.count(parts...); got != want {

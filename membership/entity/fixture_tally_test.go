@@ -188,6 +188,7 @@ func ticking(k entity.Kind[tally], tick func(*tally)) entity.Kind[tally] {
 	return k
 }
 
+// start starts a host of f.kind, which a test may have changed, on a node.
 func (f *fixture) start(c *membership.Cluster) {
 	f.t.Helper()
 	h, err := entity.Start(f.t.Context(), c, f.kind)
@@ -226,6 +227,8 @@ func (f *fixture) drain(id string) {
 	}
 }
 
+// call calls a standard handler from the host on the node from. The event "sleep" takes arg in
+// milliseconds, and "pad" in bytes.
 func (f *fixture) call(from, key, event string, arg int) (int, error) {
 	return f.callContext(f.t.Context(), from, key, event, arg)
 }
@@ -254,6 +257,7 @@ func (f *fixture) callAs(ctx context.Context, c caller, key, event string, arg i
 	return tallyMethod(event).Call(ctx, c.node, key, arg)
 }
 
+// want calls a handler, and checks the tally that it returns.
 func (f *fixture) want(from, key, event string, want int) {
 	f.t.Helper()
 	if got, err := f.call(from, key, event, 0); got != want || err != nil {
@@ -261,6 +265,7 @@ func (f *fixture) want(from, key, event string, want int) {
 	}
 }
 
+// wantErr calls a handler, checks its error, and returns that.
 func (f *fixture) wantErr(from, key, event string, arg int, want error) error {
 	f.t.Helper()
 	_, err := f.call(from, key, event, arg)

@@ -50,6 +50,8 @@ func TestPlannedMoveLetsARunningHandlerFinish(t *testing.T) {
 				runs.Store(0)
 				key := b.keyOf("n2")
 				tt.start(b, key, tt.takes)
+
+				// The key's owner drains while the handler runs.
 				elapse(500 * time.Millisecond)
 				b.drain("n2")
 				elapse(2 * time.Minute)

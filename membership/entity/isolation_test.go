@@ -19,6 +19,9 @@ func TestCallersShareNoMemoryWithTheState(t *testing.T) {
 		entity.Update(e, "func", func(_ context.Context, s *tally, _ any) (func(), error) { s.N++; return func() {}, nil })
 		return nil
 	}
+
+	// The caller n2 owns the key, so its values cross no network. It must behave like the remote
+	// n1.
 	inBothModes(t, entity.Kind[tally]{Init: init}, func(t *testing.T, f *fixture, key string) {
 		for i, from := range []string{"n1", "n2"} {
 			ctx, client, pad := t.Context(), f.host(from).Client(), []byte("a")
@@ -26,6 +29,8 @@ func TestCallersShareNoMemoryWithTheState(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
+			// Overwrite the request and each reply. The state must keep its values.
 			pad[0], set.N = 'b', 100
 			for _, event := range []string{"get", "any", "get"} {
 				got, err := entity.Call[tally](ctx, client, key, event, nil)
@@ -34,6 +39,9 @@ func TestCallersShareNoMemoryWithTheState(t *testing.T) {
 				}
 				got.Pad[0] = 'c'
 			}
+
+			// The first call commits before its reply fails, which adds 1 to N. The second never
+			// runs.
 			if _, err := entity.Call[any](ctx, client, key, "func", nil); !errors.Is(err, genserver.ErrBadReply) {
 				t.Errorf("unencodable reply to %s: got error %v, want ErrBadReply", from, err)
 			}

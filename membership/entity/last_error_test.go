@@ -124,6 +124,7 @@ func TestParkedErrorOfAnotherKindsAttemptIsKept(t *testing.T) {
 
 func TestParkedErrorsReachASlowAndFailingStore(t *testing.T) {
 	withBank(t, 2, storeMode, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+		// A write of the hosts' error records takes 5 seconds, and fails during the first 30.
 		repaired := time.Now().Add(30 * time.Second)
 		slow := b.store.link().before(opCommit, func(_ context.Context, op storeOp) error {
 			if !strings.HasPrefix(op.key, "errors/") {
@@ -137,9 +138,12 @@ func TestParkedErrorsReachASlowAndFailingStore(t *testing.T) {
 		})
 		b.restart("n1", slow)
 		b.restart("n2", slow)
+
 		b.failByKey()
 		b.spread(20)
 		elapse(5 * time.Minute)
+
+		// A new host can know the errors only from the store.
 		b.closeHosts()
 		b.restart("n1", b.store)
 		b.wantParkedErrors(20)

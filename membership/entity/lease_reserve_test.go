@@ -58,6 +58,8 @@ func TestReserveOfAlarmsIsReturned(t *testing.T) {
 	for name, rate := range map[string]float64{"no rate": 0, "MaxRate": 200} {
 		t.Run(name, func(t *testing.T) {
 			withPaths(t, 1, entity.Kind[account]{MaxDeliveries: slots, MaxRate: rate}, func(t *testing.T, b *bank, _ *faultyStore) {
+				// Short jobs teach the host to lease many rows in advance. Then many long alarms
+				// become due at once.
 				var short, long journal
 				b.onDeposit.Store(short.hook(10*time.Millisecond, nil))
 				b.enqueueEach(5, "short")
@@ -69,10 +71,15 @@ func TestReserveOfAlarmsIsReturned(t *testing.T) {
 				if n := b.leasedRows(); n < 5*slots {
 					t.Fatalf("the host has leased %d of %d rows, want a large part", n, keys)
 				}
+
+				// Once the host sees that they are slow, it returns the rows that it cannot start
+				// soon.
 				elapse(2 * time.Second)
 				if n := b.leasedRows(); n > slots+1 {
 					t.Errorf("the host holds %d rows, want at most the %d that run and the next", n, slots)
 				}
+
+				// A returned row is charged no attempt.
 				elapse(keys/slots*work - work)
 				long.wantFirstAttempts(t, keys)
 			})

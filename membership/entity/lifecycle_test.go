@@ -29,6 +29,7 @@ func TestHungCodeIsKilled(t *testing.T) {
 		{"init", nil, time.Minute}, {"init", []string{"k"}, 30 * time.Minute},
 	} {
 		t.Run(fmt.Sprint(tt.where, tt.pinned), func(t *testing.T) {
+			// The code in tt.where hangs once, and must be killed after about tt.after.
 			var hung, canceled atomic.Bool
 			hang := func(ctx context.Context, where string) {
 				if where == tt.where && !hung.Swap(true) {
@@ -41,12 +42,19 @@ func TestHungCodeIsKilled(t *testing.T) {
 				e.Every(time.Second, func(ctx context.Context, _ *tally) error { hang(ctx, "timer"); return nil })
 				return nil
 			}
+
 			withFixture(t, 1, entity.Kind[tally]{Init: init, Pinned: tt.pinned, Idle: time.Hour}, func(t *testing.T, f *fixture) {
-				f.call("n1", "k", map[bool]string{true: "hang", false: "read"}[tt.where == "handler"], 0)
+				event := "read" // starts Init and the timer
+				if tt.where == "handler" {
+					event = "hang"
+				}
+				f.call("n1", "k", event, 0)
 				elapse(tt.after - 10*time.Second)
 				if n := f.host("n1").Stats().Killed; n != 0 {
 					t.Fatalf("%d entities were killed before the timeout", n)
 				}
+
+				// After the kill, a new entity serves the key.
 				elapse(30 * time.Second)
 				f.want("n1", "k", "inc", 1)
 				f.wantStats("n1", entity.Stats{Active: 1, Killed: 1})
@@ -66,6 +74,8 @@ func TestHungMethodIsKilled(t *testing.T) {
 				if _, err := f.callWithin(time.Second, "n1", "k", "hang", 0); !errors.Is(err, entity.ErrUnknownOutcome) {
 					t.Errorf("got error %v, want ErrUnknownOutcome", err)
 				}
+
+				// The handler is killed after about a minute, and its increment is discarded.
 				elapse(50 * time.Second)
 				if n := f.host("n1").Stats().Killed; n != 0 {
 					t.Fatalf("%d entities were killed before the timeout", n)
@@ -95,6 +105,8 @@ func TestHandlerIsNotKilledWhileItsCallerWaits(t *testing.T) {
 
 func TestHungKeyDoesNotStarveOthers(t *testing.T) {
 	t.Run("of servers", func(t *testing.T) {
+		// With MaxActive 1, the next key waits until the hung entity is killed. With 2, no key
+		// waits.
 		for maxActive, patience := range map[int]time.Duration{1: 7 * time.Second, 2: time.Millisecond} {
 			withVariants(t, memoryVariants, 1, entity.Kind[tally]{MaxActive: maxActive}, func(t *testing.T, f *fixture) {
 				f.call("n1", "hung", "hang", 0)
@@ -106,6 +118,7 @@ func TestHungKeyDoesNotStarveOthers(t *testing.T) {
 			})
 		}
 	})
+
 	t.Run("of the activation queue", func(t *testing.T) {
 		init := func(ctx context.Context, e *entity.Entity[tally]) error {
 			if e.Key() == "hung" {
@@ -114,6 +127,8 @@ func TestHungKeyDoesNotStarveOthers(t *testing.T) {
 			return nil
 		}
 		withFixture(t, 1, entity.Kind[tally]{MaxQueue: 8, Init: init}, func(t *testing.T, f *fixture) {
+			// More calls than MaxQueue wait for the hung Init, but one key gets only a share of
+			// that queue.
 			var wg sync.WaitGroup
 			for range 20 {
 				wg.Go(func() { f.call("n1", "hung", "inc", 0) })
@@ -142,14 +157,19 @@ func TestEntitiesStopBelowMinMembers(t *testing.T) {
 	config := clustertest.Config{Node: func(c *membership.Config) { c.MinMembers = 2 }}
 	test := func(t *testing.T, f *fixture) {
 		f.want("n1", "a", "inc", 1)
+
+		// Each side has one member, so neither may run the pinned key.
 		f.Partition("n2")
 		elapse(20 * time.Second)
 		ticks.Store(0)
-		if elapse(10 * time.Second); ticks.Load() != 0 {
+		elapse(10 * time.Second)
+		if ticks.Load() != 0 {
 			t.Errorf("timers or alarms ran %d times with too few members", ticks.Load())
 		}
+
 		f.Heal()
-		if elapse(40 * time.Second); ticks.Load() == 0 {
+		elapse(40 * time.Second)
+		if ticks.Load() == 0 {
 			t.Error("the singleton did not start again")
 		}
 		f.want("n1", "a", "inc", 2)
@@ -157,6 +177,8 @@ func TestEntitiesStopBelowMinMembers(t *testing.T) {
 	forVariants(t, allVariants, k, func(t *testing.T, m model, k entity.Kind[tally]) { withCluster(t, config, m, 2, k, test) })
 }
 
+// A parent calls its child, which calls the parent back: either from its Init, or from its handler
+// while the parent's host drains. That call must fail instead of waiting for its deadline.
 func TestCallCyclesFailAtOnce(t *testing.T) {
 	for _, through := range []string{"init", "move"} {
 		t.Run(through, func(t *testing.T) {
@@ -185,19 +207,24 @@ func TestCallCyclesFailAtOnce(t *testing.T) {
 				}
 				return nil
 			}
+
 			withFixture(t, 2, entity.Kind[tally]{Init: init}, func(t *testing.T, fixture *fixture) {
 				f, cycle = fixture, make(chan error, 1)
 				parent, child = f.keysOf("n2", 1)[0], f.keysOf("n1", 1)[0]
 				var wg sync.WaitGroup
 				began := time.Now()
 				wg.Go(func() { f.want("n1", parent, "ask child", 0) })
-				if elapse(time.Millisecond); through == "move" {
+				elapse(time.Millisecond)
+				if through == "move" {
 					f.drain("n2")
 				}
 				if err := <-cycle; !errors.Is(err, transport.ErrCallCycle) || time.Since(began) > 2*time.Second {
 					t.Errorf("got error %v after %v, want ErrCallCycle at once", err, time.Since(began))
 				}
-				if wg.Wait(); kept != nil && callParent(kept) != nil {
+
+				// A detached context is no part of the cycle, so it can call the parent later.
+				wg.Wait()
+				if kept != nil && callParent(kept) != nil {
 					t.Error("the context of Init still belongs to its first caller")
 				}
 			})
@@ -218,6 +245,8 @@ func TestDormantAfterCallCatchesAReadThatWrites(t *testing.T) {
 	})
 }
 
+// A value in a field of type error can be encoded, but not decoded. Saving it would leave a key
+// that no call can load.
 func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
 	type state struct{ Err error }
 	synctest.Test(t, func(t *testing.T) {
@@ -235,6 +264,7 @@ func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := entity.Call[bool](t.Context(), h.Client(), "a", "set", true); !errors.Is(err, entity.ErrBadState) {
 			t.Errorf("got error %v, want ErrBadState", err)
 		}
@@ -244,6 +274,8 @@ func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
 	})
 }
 
+// Ten parents each call a child, on hosts that allow two active entities. The waiting parents
+// cannot be evicted, so the children must be allowed to exceed the limit.
 func TestNestedCallsProceedAtMaxActive(t *testing.T) {
 	var f *fixture
 	init := func(_ context.Context, e *entity.Entity[tally]) error {
@@ -258,6 +290,7 @@ func TestNestedCallsProceedAtMaxActive(t *testing.T) {
 		n, err := readTally.Call(ctx, tx.Node(), "child of "+tx.Key(), 0)
 		return n + 1, err
 	})
+
 	k := entity.Kind[tally]{MaxActive: 2, Init: init, Handlers: []entity.Handler[tally]{nested}}
 	withVariants(t, allVariants, 2, k, func(t *testing.T, fixture *fixture) {
 		f = fixture
@@ -283,7 +316,8 @@ func TestSlowHandlerShedsLoad(t *testing.T) {
 				}
 			})
 		}
-		if wg.Wait(); done.Load() < 100 {
+		wg.Wait()
+		if done.Load() < 100 {
 			t.Errorf("%d calls succeeded, want at least 100", done.Load())
 		}
 	})

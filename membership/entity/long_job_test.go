@@ -18,6 +18,7 @@ func TestBriefOutageKeepsTheResultOfALongJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				// The job takes 20 seconds, and up to three writes of its result fail.
 				var runs, writes atomic.Int64
 				b.onDeposit.Store(new(func(*accountTx) error {
 					runs.Add(1)
@@ -30,6 +31,8 @@ func TestBriefOutageKeepsTheResultOfALongJob(t *testing.T) {
 					}
 					return run()
 				})
+
+				// The host repeats the write, and not the job.
 				if err := deposit.Enqueue(t.Context(), b.store, "k", 1); err != nil {
 					t.Fatal(err)
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
+// An operator removes n2, which is down. That is refused while n2 may still return with its states.
 func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
@@ -36,6 +37,7 @@ func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
 					f.drain(tt.drained)
 				}
 				elapse(time.Second)
+
 				if tt.crashed {
 					f.Kill("n2")
 				} else {
@@ -43,6 +45,7 @@ func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
 				}
 				f.waitDown("n2")
 				elapse(tt.after)
+
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				o := membership.Operator{Kernel: f.Node("n1").Kernel(), Node: "n1", Discard: tt.discard}

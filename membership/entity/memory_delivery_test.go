@@ -123,6 +123,7 @@ func TestMessageInDoubtTakesEffectOnce(t *testing.T) {
 
 func TestReceiptsOfADeletedKeyAreInNoCount(t *testing.T) {
 	withMemoryBank(t, entity.Kind[account]{MaxKeys: 1}, func(t *testing.T, b *bank, from, to string) {
+		// A message deletes its key, which leaves only a receipt on n3.
 		b.deposit(to, 1, 1)
 		b.duringDeposits(func(tx *accountTx) error {
 			tx.Delete()
@@ -134,6 +135,8 @@ func TestReceiptsOfADeletedKeyAreInNoCount(t *testing.T) {
 		if s := b.hosts["n3"].Stats(); s.Active+s.Dormant+s.Moving != 0 {
 			t.Errorf("n3 counts a key: %+v", s)
 		}
+
+		// Another key can take the one place of MaxKeys, and the deleted key then counts as new.
 		for i := 0; ; i++ {
 			if other := "other" + strconv.Itoa(i); b.Node("n3").Owner(other) == "n3" {
 				b.deposit(other, 1, 1)
@@ -143,6 +146,8 @@ func TestReceiptsOfADeletedKeyAreInNoCount(t *testing.T) {
 		if _, err := deposit.Call(t.Context(), b.Node("n1"), to, 1); !errors.Is(err, entity.ErrTooManyKeys) {
 			t.Errorf("got error %v for the deleted key, want ErrTooManyKeys", err)
 		}
+
+		// Only that other key counts as moved.
 		b.drain("n3")
 		if s := b.hosts["n3"].Stats(); s.MovedOut != 1 || s.Discarded != 0 {
 			t.Errorf("n3 has moved %d states and discarded %d, want 1 and 0", s.MovedOut, s.Discarded)
@@ -150,6 +155,8 @@ func TestReceiptsOfADeletedKeyAreInNoCount(t *testing.T) {
 	})
 }
 
+// The handler hangs only on n3. The drain of n3 kills it, and the message then commits on the next
+// owner.
 func TestMessageWhoseHandlerIsKilledRunsAgain(t *testing.T) {
 	withMemoryBank(t, entity.Kind[account]{}, func(t *testing.T, b *bank, from, to string) {
 		b.duringDeposits(func(tx *accountTx) error {
@@ -158,6 +165,7 @@ func TestMessageWhoseHandlerIsKilledRunsAgain(t *testing.T) {
 			}
 			return nil
 		})
+
 		b.sendDeposits(from, to, 1)
 		elapse(time.Second)
 		if err := b.hosts["n3"].Drain(b.within(2 * time.Minute)); err != nil {
@@ -342,10 +350,13 @@ func TestDrainHandsOverUndeliveredMessages(t *testing.T) {
 				b.duringDeposits(tt.handler)
 				b.sendDeposits(from, to, tt.messages)
 				elapse(10 * time.Second)
+
+				// The sender's host stops long before its messages could all be delivered.
 				if err := b.hosts["n2"].Drain(b.within(10 * time.Second)); err != nil {
 					t.Fatal(err)
 				}
 				b.Node("n2").Close()
+
 				recovered.Store(true)
 				elapse(5 * time.Minute)
 				b.wantBalance(to, tt.messages)
@@ -384,6 +395,8 @@ func TestMessagesAreAdoptedOnceWhenTheReplyIsLate(t *testing.T) {
 	})
 }
 
+// The last host holds a message to a kind that has no host. Its drain must time out and report that
+// message.
 func TestDrainOfTheLastHostWaitsForItsMessages(t *testing.T) {
 	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.drain("n2")
@@ -394,6 +407,7 @@ func TestDrainOfTheLastHostWaitsForItsMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = b.hosts["n1"].Drain(b.within(10 * time.Second))
 		if err == nil || !strings.Contains(err.Error(), "1 undelivered") || !b.hosts["n1"].Stats().Settling {
 			t.Errorf("Drain = %v, with %+v", err, b.hosts["n1"].Stats())
@@ -417,6 +431,8 @@ func TestDrainOfTheLastHostEndsTheBackoffOfItsMessages(t *testing.T) {
 		if _, err := entity.Start(t.Context(), b.Node("n1"), workers); err != nil {
 			t.Fatal(err)
 		}
+
+		// A message to the worker fails until its backoff is longer than the drain may take.
 		_, err := b.run("from", func(_ context.Context, tx *accountTx) ([]byte, error) {
 			work.Send(tx, "k", 1)
 			return nil, nil
@@ -425,6 +441,8 @@ func TestDrainOfTheLastHostEndsTheBackoffOfItsMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		elapse(55 * time.Second) // the next attempt is 26 seconds away
+
+		// No host could take the message over, so the drain must deliver it now.
 		healthy.Store(true)
 		if err := b.hosts["n1"].Drain(b.within(5 * time.Second)); err != nil || !done.Load() {
 			t.Errorf("Drain = %v, and delivered is %t", err, done.Load())
@@ -573,6 +591,8 @@ func TestDroppedAlarmInMemoryStaysDroppedUntilItsTimeChanges(t *testing.T) {
 		if found, err := b.admin().Drop(t.Context(), "account", rows[0].ID); !found || err != nil {
 			t.Fatalf("Drop = %t, %v", found, err)
 		}
+
+		// Writes, reloads, moves and a rollout to a store must not revive the alarm.
 		runs.Store(0)
 		b.disturb(key, 12)
 		for _, id := range []string{"n1", "n2", "n3"} {
@@ -582,6 +602,8 @@ func TestDroppedAlarmInMemoryStaysDroppedUntilItsTimeChanges(t *testing.T) {
 		if runs.Load() != 0 {
 			t.Errorf("the dropped alarm ran %d times", runs.Load())
 		}
+
+		// A new time does.
 		b.remind(key, time.Second)
 		elapse(2 * time.Second)
 		if runs.Load() == 0 {

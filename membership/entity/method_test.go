@@ -49,6 +49,8 @@ func TestFailedMethodChangesNothing(t *testing.T) {
 					return err
 				}},
 			} {
+				// The handler changes the state and sends a message before it fails. Even an error
+				// that resembles one of the host's must not cause a repetition.
 				runs := 0
 				_, err := b.run(key, func(ctx context.Context, tx *accountTx) ([]byte, error) {
 					runs++
@@ -60,6 +62,8 @@ func TestFailedMethodChangesNothing(t *testing.T) {
 					t.Errorf("got error %v after %d runs, want %v after one", err, runs, tt.want)
 				}
 			}
+
+			// No change and no message has taken effect.
 			elapse(5 * time.Second)
 			b.wantBalance(key, 5)
 			b.wantBalance("other", 0)
@@ -74,6 +78,8 @@ func TestRequestsMustFit(t *testing.T) {
 	}
 	withBanks(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit("a", 5, 5)
+
+		// A newer caller has a field that the host lacks. That is acceptable only while it is zero.
 		payNewer := entity.Method[newer, int](pay)
 		if _, err := payNewer.Call(t.Context(), b.Node("n1"), "a", newer{"b", 1, 1}); !errors.Is(err, transport.ErrBadRequest) || !entity.SafeToRetry(err) {
 			t.Errorf("a request with an unknown field: got error %v, want ErrBadRequest", err)
@@ -81,10 +87,14 @@ func TestRequestsMustFit(t *testing.T) {
 		if left, err := payNewer.Call(t.Context(), b.Node("n1"), "a", newer{"b", 1, 0}); left != 4 || err != nil {
 			t.Errorf("a request with an unknown field of zero = %d, %v, want 4", left, err)
 		}
+
+		// This deposit commits, although its caller cannot decode the reply.
 		if _, err := entity.Method[int, string](deposit).Call(t.Context(), b.Node("n1"), "a", 1); !errors.Is(err, genserver.ErrBadReply) {
 			t.Errorf("a reply of another type: got error %v, want ErrBadReply", err)
 		}
 		b.wantBalance("a", 5)
+
+		// "balance" is a view, and no method.
 		for name, want := range map[string]error{"unknown": transport.ErrNoHandler, "a b": entity.ErrConfig, "balance": transport.ErrNoHandler} {
 			if _, err := (entity.Method[int, int]{Kind: "account", Name: name}).Call(t.Context(), b.Node("n1"), "a", 1); !errors.Is(err, want) {
 				t.Errorf("method %q: got error %v, want %v", name, err, want)
@@ -120,6 +130,8 @@ func TestQueuedCallsShareACommitAndWaitForIt(t *testing.T) {
 		b.deposit("hot", 1, 1)
 		b.store.delay = 10 * time.Millisecond
 		b.store.commits.Store(0)
+
+		// Of 200 concurrent callers, none may see a balance that the store does not have yet.
 		var wg sync.WaitGroup
 		got := make([]int, 200)
 		for i := range got {
@@ -136,7 +148,9 @@ func TestQueuedCallsShareACommitAndWaitForIt(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if slices.Sort(got); len(slices.Compact(got)) != 200 || b.store.commits.Load() > 3 {
+
+		slices.Sort(got)
+		if len(slices.Compact(got)) != 200 || b.store.commits.Load() > 3 {
 			t.Errorf("%d commits gave the replies %v, want distinct ones from at most 3", b.store.commits.Load(), got)
 		}
 	})
@@ -163,6 +177,9 @@ func TestCallCommitsOnceThroughFaults(t *testing.T) {
 			withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				key := b.keyOf("n2")
 				b.deposit(key, 1, 1)
+
+				// The first commit of ten concurrent deposits meets the fault. Each must succeed,
+				// and add 1.
 				b.store.delay = 10 * time.Millisecond
 				b.store.failNext(func(commit func() error) error { return fault(b, commit) })
 				var wg sync.WaitGroup
@@ -198,6 +215,8 @@ func TestRefusedCallNeverCommits(t *testing.T) {
 	})
 }
 
+// The reply to a commit is lost. The repeated call finds its receipt, and so runs no handler, but
+// writes again to prove that the receipt is durable. A large reply does not fit in a receipt.
 func TestRepeatedCallIsAnsweredAfterANewWrite(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for size, want := range map[int]error{10: nil, 300 << 10: genserver.ErrBadReply} {
@@ -237,6 +256,8 @@ func TestOverloadedMethodShedsLoad(t *testing.T) {
 		slow := func(*accountTx) error { elapse(5 * time.Millisecond); return nil }
 		b.onDeposit.Store(&slow)
 		b.store.delay = 10 * time.Millisecond
+
+		// The key can handle 200 calls a second, and gets 400 a second for two seconds.
 		var wg sync.WaitGroup
 		errs := make([]error, 800)
 		for i := range errs {
@@ -244,6 +265,9 @@ func TestOverloadedMethodShedsLoad(t *testing.T) {
 			wg.Go(func() { _, errs[i] = deposit.Call(b.within(200*time.Millisecond), b.Node("n1"), "hot", 1) })
 		}
 		wg.Wait()
+
+		// The surplus must be refused before it runs, instead of timing out with an unknown
+		// outcome.
 		failed := slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 		refused := len(failed)
 		if other := slices.DeleteFunc(failed, entity.SafeToRetry); refused == 0 || refused > 420 || len(other) > 0 {
@@ -254,7 +278,10 @@ func TestOverloadedMethodShedsLoad(t *testing.T) {
 
 func TestDeleteAndTheZeroState(t *testing.T) {
 	withBanks(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// A call that leaves the zero state creates no key.
 		b.deposit("untouched", 0, 0)
+
+		// A deletion removes the state and its alarm, but still sends its messages.
 		b.deposit("a", 5, 5)
 		b.remind("a", time.Second)
 		var kept *accountTx
@@ -266,10 +293,13 @@ func TestDeleteAndTheZeroState(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if elapse(5 * time.Second); len(b.stored()) != 1 || b.stored()["heir"] != 5 {
+		elapse(5 * time.Second)
+		if len(b.stored()) != 1 || b.stored()["heir"] != 5 {
 			t.Errorf("got the states %v, want only heir with 5", b.stored())
 		}
 		b.deposit("a", 1, 1)
+
+		// The transaction is invalid after its handler.
 		defer func() {
 			if recover() == nil {
 				t.Error("Send after the handler returned did not panic")
@@ -333,6 +363,9 @@ func TestStatesMustFitOrBeUpgraded(t *testing.T) {
 		err := decode(&old)
 		return account{Balance: old.Cents}, err
 	}
+
+	// The key "newer" has a value in a field that neither account nor Upgrade knows. In "unset"
+	// that field is zero.
 	withBank(t, 1, storeMode, entity.Kind[account]{Upgrade: upgrade}, func(t *testing.T, b *bank) {
 		for key, state := range map[string]any{"older": older{7}, "newer": newer{1, 2}, "unset": newer{3, 0}, "repaired": "garbage"} {
 			data, _ := wire.AppendBody(nil, state, nil)
@@ -340,20 +373,31 @@ func TestStatesMustFitOrBeUpgraded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		var listed []string
 		for item, err := range b.kind.Scan(t.Context(), b.Node("n1")) {
-			if listed = append(listed, item.Key); errors.Is(err, entity.ErrBadState) != (item.Key == "newer") {
+			listed = append(listed, item.Key)
+			if errors.Is(err, entity.ErrBadState) != (item.Key == "newer") {
 				t.Errorf("scan of %q: %v", item.Key, err)
 			}
 		}
+		if len(listed) != 4 {
+			t.Errorf("the scan listed %q, want all four keys", listed)
+		}
+
 		b.deposit("older", 1, 8)
 		b.deposit("unset", 1, 4)
 		b.deposit("repaired", 1, 2)
+
+		// A call must refuse that state, because a write would lose the field.
 		before, _, _ := b.store.Load(t.Context(), "account", "newer")
 		_, err := deposit.Call(t.Context(), b.Node("n1"), "newer", 1)
 		after, _, _ := b.store.Load(t.Context(), "account", "newer")
-		if !errors.Is(err, entity.ErrBadState) || !strings.Contains(err.Error(), "Limit") || string(before) != string(after) || len(listed) != 4 {
-			t.Errorf("got error %v, the state %x for %x, and the keys %q", err, after, before, listed)
+		if !errors.Is(err, entity.ErrBadState) || !strings.Contains(err.Error(), "Limit") {
+			t.Errorf("got error %v, want ErrBadState about Limit", err)
+		}
+		if string(after) != string(before) {
+			t.Errorf("got the state %x, want the unchanged %x", after, before)
 		}
 	})
 }
@@ -368,12 +412,16 @@ func TestWatchFollowsAnEntity(t *testing.T) {
 		go func() {
 			for n, err := range balance.Watch(ctx, b.Node("n1"), key, struct{}{}) {
 				mu.Lock()
-				if last = err; err == nil {
+				last = err
+				if err == nil {
 					seen = append(seen, n)
 				}
 				mu.Unlock()
 			}
 		}()
+
+		// After each step comes a deposit of 1. The watch must see 0, 1, 2 and so on, and nothing
+		// else.
 		for i, step := range []func(){
 			func() {},
 			func() { b.remind(key, time.Hour); elapse(100 * time.Second) }, // changes the state, but not the reply
@@ -392,8 +440,10 @@ func TestWatchFollowsAnEntity(t *testing.T) {
 			}
 			mu.Unlock()
 		}
+
 		cancel()
-		if synctest.Wait(); !errors.Is(last, context.Canceled) {
+		synctest.Wait()
+		if !errors.Is(last, context.Canceled) {
 			t.Errorf("the watch ended with %v, want context.Canceled", last)
 		}
 	})
@@ -420,6 +470,7 @@ func TestWatchesAreBounded(t *testing.T) {
 
 func TestScanInMemoryMode(t *testing.T) {
 	withBank(t, 3, memoryMode, entity.Kind[account]{MaxActive: 5}, func(t *testing.T, b *bank) {
+		// Each key's balance equals its length. Most of the keys become dormant.
 		for i := range 60 {
 			b.deposit(strings.Repeat("k", i+1), i+1, i+1)
 		}
@@ -428,6 +479,8 @@ func TestScanInMemoryMode(t *testing.T) {
 				t.Fatalf("got %v", b.stored())
 			}
 		}
+
+		// A host drains in the middle of a scan, which must report that instead of missing keys.
 		var last error
 		for _, last = range b.kind.Scan(t.Context(), b.Node("n1")) {
 			if !b.hosts["n3"].Stats().Draining {
@@ -487,6 +540,9 @@ func TestWatchSurvivesABurstOfCalls(t *testing.T) {
 			}
 		})
 		elapse(time.Second)
+
+		// More callers than MaxQueue overload the key. Their calls may be refused, but the watch
+		// must continue.
 		for range 40 {
 			wg.Go(func() {
 				for range 50 {
@@ -513,11 +569,14 @@ func TestKilledMethodIsRolledBack(t *testing.T) {
 	})
 }
 
+// A host sheds calls by the latency of its commits. One commit of 9 seconds must not raise that
+// estimate so far that later calls are shed.
 func TestOneStalledCommitFailsNoLaterCall(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.store.delay = 5 * time.Millisecond
 		b.store.failNext(func(commit func() error) error { elapse(9 * time.Second); return commit() })
 		deposit.Call(b.within(time.Minute), b.Node("n1"), "a", 1)
+
 		var wg sync.WaitGroup
 		var failed atomic.Int64
 		var last atomic.Value

@@ -34,7 +34,8 @@ func startKinds(t *testing.T, c *membership.Cluster, n int) []*entity.Host {
 			}
 		})
 	}
-	if wg.Wait(); t.Failed() {
+	wg.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 	return hosts
@@ -70,6 +71,7 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 	}
 	n, kinds := testenv.Size(12, 64, 64), testenv.Size(3, 10, 10)
 	synctest.Test(t, func(t *testing.T) {
+		// Count the requests by which hosts find out that a handoff is complete.
 		var calls atomic.Int64
 		count := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
 			if strings.HasPrefix(r.Server, "$") && (r.Event == "status" || r.Event == "survey") {
@@ -80,6 +82,7 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 		cluster := clustertest.Config{Node: func(c *membership.Config) {
 			c.Dir, c.Join, c.Interceptors = "", []string{"n1:7022"}, []transport.Interceptor{{Outgoing: count}}
 		}}.New(t, n)
+
 		hosts := make([][]*entity.Host, n)
 		var wg sync.WaitGroup
 		for i := range hosts {
@@ -88,6 +91,8 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 		wg.Wait()
 		incKinds(t, hosts[0], 2*n, 1)
 		elapse(5 * time.Second)
+
+		// Restart n2. The tallies must continue after the drain, and after the restart.
 		calls.Store(0)
 		drainKinds(t, hosts[1])
 		incKinds(t, hosts[0], 2*n, 2)
@@ -96,6 +101,7 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 		startKinds(t, cluster.Restart("n2"), kinds)
 		incKinds(t, hosts[0], 2*n, 3)
 		elapse(5 * time.Second)
+
 		t.Logf("%d calls among %d hosts with %d kinds", calls.Load(), n, kinds)
 		if got := calls.Load(); got == 0 || got > int64(15*n) {
 			t.Errorf("got %d calls, want 1 to %d", got, 15*n)

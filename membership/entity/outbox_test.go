@@ -16,13 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-func (b *bank) pay(from, to string, amount int) {
-	b.t.Helper()
-	if _, err := pay.Call(b.t.Context(), b.Node("n1"), from, payment{to, amount}); err != nil {
-		b.t.Error(err)
-	}
-}
-
+// The alarms are due long after Idle and Expire, and one host drains halfway. All must run within
+// 600 ms of their time.
 func TestAlarmSurvivesDormancyAndMoves(t *testing.T) {
 	withBanks(t, 2, entity.Kind[account]{Idle: time.Second, Expire: 5 * time.Second}, func(t *testing.T, b *bank) {
 		for i := range 20 {
@@ -31,6 +26,7 @@ func TestAlarmSurvivesDormancyAndMoves(t *testing.T) {
 		elapse(30 * time.Second)
 		b.drain("n2")
 		elapse(30*time.Second + 600*time.Millisecond)
+
 		balances := b.stored()
 		for i := range 20 {
 			if got := balances[strconv.Itoa(i)]; got != alarmCredit {
@@ -44,6 +40,8 @@ func TestAlarmSurvivesACrashAndARolloutToAStore(t *testing.T) {
 	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		key := b.keyOf("n2")
 		b.remind(key, time.Minute)
+
+		// The rollout imports the alarm into the store, where it outlives its owner.
 		b.kind.Store = storetest.NewMemory()
 		for _, id := range []string{"n1", "n2"} {
 			b.drain(id)
@@ -51,7 +49,8 @@ func TestAlarmSurvivesACrashAndARolloutToAStore(t *testing.T) {
 			b.start(b.Node(id))
 		}
 		b.Kill("n2")
-		if elapse(time.Minute + time.Second); b.stored()[key] != alarmCredit {
+		elapse(time.Minute + time.Second)
+		if b.stored()[key] != alarmCredit {
 			t.Errorf("got the balances %v, want %d", b.stored(), alarmCredit)
 		}
 	})
@@ -62,6 +61,8 @@ func TestFailedAlarmBacksOff(t *testing.T) {
 		var ids sync.Map
 		var runs atomic.Int64
 		due := time.Now().Add(time.Second)
+
+		// The hook restores the alarm's time, which fails the run.
 		unchanged := func(tx *accountTx) error {
 			if _, seen := ids.LoadOrStore(tx.ID(), true); !seen && runs.Load() > 0 {
 				t.Error("the ID of an alarm changed between its runs")
@@ -74,17 +75,21 @@ func TestFailedAlarmBacksOff(t *testing.T) {
 		b.remind("a", time.Second)
 		elapse(25 * time.Second)
 		if s := b.hosts["n1"].Stats(); runs.Load() < 4 || runs.Load() > 7 || s.LateAlarms != 1 || s.OldestAlarm < 10*time.Second {
-			t.Errorf("the alarm ran %d times, with the statistics %+v", runs.Load(), s)
+			t.Errorf("the alarm ran %d times, with the statistics %+v; want 4 to 7 runs, and one alarm 10s or more late", runs.Load(), s)
 		}
 		b.wantBalance("a", 0)
+
+		// After the repair, the alarm commits once.
 		b.onAlarm.Store(nil)
 		elapse(time.Minute)
-		if b.wantBalance("a", alarmCredit); b.hosts["n1"].Stats().LateAlarms != 0 {
+		b.wantBalance("a", alarmCredit)
+		if b.hosts["n1"].Stats().LateAlarms != 0 {
 			t.Error("the alarm still counts as late")
 		}
 	})
 }
 
+// A pinned key has an alarm every second. Two hosts together must run it ten times in ten seconds.
 func TestPinnedKeyWithAlarmsIsASingleton(t *testing.T) {
 	type job struct{ Last time.Time }
 	var runs atomic.Int64
@@ -95,6 +100,7 @@ func TestPinnedKeyWithAlarmsIsASingleton(t *testing.T) {
 	})
 	last := entity.View[struct{}, time.Time]{Kind: "job", Name: "last"}
 	view := entity.HandleView(last, func(_ context.Context, j *job, _ struct{}) (time.Time, error) { return j.Last, nil })
+
 	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		for _, c := range b.Nodes() {
 			k := entity.Kind[job]{Name: "job", Pinned: []string{"main"}, Store: b.kind.Store, Handlers: []entity.Handler[job]{every, view}}
@@ -102,12 +108,16 @@ func TestPinnedKeyWithAlarmsIsASingleton(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
+		// The zero state has a due alarm too, but a view of an unpinned key must not start it.
 		if _, err := last.Call(t.Context(), b.Node("n1"), "without a state", struct{}{}); err != nil {
 			t.Error(err)
 		}
+
 		elapse(2500 * time.Millisecond)
 		runs.Store(0)
-		if elapse(10 * time.Second); runs.Load() != 10 {
+		elapse(10 * time.Second)
+		if runs.Load() != 10 {
 			t.Errorf("the job ran %d times in 10 s, want 10", runs.Load())
 		}
 	})
@@ -120,7 +130,8 @@ func TestLoadingSchedulesAMissingAlarm(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.wantBalance("a", 0)
-		if elapse(61 * time.Second); b.stored()["a"] != alarmCredit {
+		elapse(61 * time.Second)
+		if b.stored()["a"] != alarmCredit {
 			t.Errorf("got the balances %v, want %d", b.stored(), alarmCredit)
 		}
 	})
@@ -137,7 +148,8 @@ func TestEarlyClaimCommitsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.store.commits.Store(0)
-		if elapse(59 * time.Second); b.store.commits.Load() != 0 {
+		elapse(59 * time.Second)
+		if b.store.commits.Load() != 0 {
 			t.Errorf("%d commits before the alarm was due", b.store.commits.Load())
 		}
 		elapse(2 * time.Second)
@@ -148,26 +160,29 @@ func TestEarlyClaimCommitsNothing(t *testing.T) {
 func TestMessageTakesEffectOnce(t *testing.T) {
 	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.deposit("a", 100, 100)
-		var failures, runs atomic.Int64
+		var runs atomic.Int64
 		flaky := func(*accountTx) error {
-			if runs.Add(1); failures.Add(1) <= 3 {
+			if runs.Add(1) <= 3 {
 				return errOverdrawn
 			}
 			elapse(3 * time.Second) // long enough to be claimed again
 			return nil
 		}
 		b.onDeposit.Store(&flaky)
+
 		for range 5 {
 			b.pay("a", "b", 1)
 		}
 		elapse(2 * time.Minute)
+
 		b.wantBalance("a", 95)
-		if b.wantBalance("b", 5); runs.Load() != 8 {
+		b.wantBalance("b", 5)
+		if runs.Load() != 8 {
 			t.Errorf("the handler ran %d times, want 3 failures and 5 successes", runs.Load())
 		}
 		for id, h := range b.hosts {
 			if s := h.Stats(); s.Messages != 0 || s.Conflicts != 0 {
-				t.Errorf("%s: %+v", id, s)
+				t.Errorf("%s reports %+v, want no messages and no conflicts", id, s)
 			}
 		}
 	})
@@ -206,10 +221,14 @@ func TestStuckReceiverDelaysNoOtherKey(t *testing.T) {
 		})
 		b.deposit("a", 1, 1)
 		elapse(12 * time.Second)
+
+		// Behind that backlog, a message from the same sender and an alarm both reach "b" within a
+		// second.
 		b.pay("a", "b", 1)
 		b.remind("b", 0)
 		elapse(time.Second)
-		if b.wantBalance("b", 1+alarmCredit); b.hosts["n1"].Stats().Messages != entity.MaxMessages {
+		b.wantBalance("b", 1+alarmCredit)
+		if b.hosts["n1"].Stats().Messages != entity.MaxMessages {
 			t.Errorf("got the statistics %+v, want %d messages", b.hosts["n1"].Stats(), entity.MaxMessages)
 		}
 	})
@@ -219,6 +238,8 @@ func TestPendingMessagesInMemoryAreBoundedAndDrained(t *testing.T) {
 	withBank(t, 2, memoryMode, entity.Kind[account]{MaxQueue: 4}, func(t *testing.T, b *bank) {
 		from := b.keyOf("n2")
 		b.deposit(from, 10, 10)
+
+		// Four failing messages fill the sender's queue, so a fifth payment is refused as a whole.
 		refuse := func(*accountTx) error { return errOverdrawn }
 		b.onDeposit.Store(&refuse)
 		for range 4 {
@@ -227,6 +248,8 @@ func TestPendingMessagesInMemoryAreBoundedAndDrained(t *testing.T) {
 		if _, err := pay.Call(t.Context(), b.Node("n1"), from, payment{"to", 1}); !errors.Is(err, transport.ErrOverload) || !entity.SafeToRetry(err) {
 			t.Errorf("got error %v, want ErrOverload", err)
 		}
+
+		// The drain hands those four to n1.
 		b.drain("n2")
 		b.Node("n2").Close()
 		b.onDeposit.Store(nil)
@@ -290,6 +313,8 @@ func TestBacklogInMemoryIsNotLost(t *testing.T) {
 	})
 }
 
+// Each message sends eight more, to a depth of four: 4096 leaves, with a MaxQueue of 64. If the
+// full queue refused the sends of those handlers, it could never become shorter.
 func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
@@ -308,6 +333,7 @@ func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
 		}
 		return 0, nil
 	})}}
+
 	withBank(t, 1, memoryMode, k, func(t *testing.T, b *bank) {
 		b.deposit("a", 5, 5)
 		if _, err := spread.Call(t.Context(), b.Node("n1"), "r", 4); err != nil {
@@ -323,11 +349,15 @@ func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
 func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.remind("a", time.Minute)
+
+		// A release without the last handler, which is the alarm, writes the key.
 		all := b.kind.Handlers
 		b.hosts["n1"].Close()
 		b.kind.Handlers = all[:5]
 		b.start(b.Node("n1"))
 		b.deposit("a", 1, 1)
+
+		// The next release has the alarm again.
 		b.hosts["n1"].Close()
 		b.kind.Handlers = all
 		b.start(b.Node("n1"))
@@ -338,6 +368,8 @@ func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
 	})
 }
 
+// An account in a store sends to a kind that does not share that store, and so cannot consume the
+// row.
 func TestUndeliverableMessageIsCounted(t *testing.T) {
 	for _, name := range []string{"memory", "other store", "memory, started later"} {
 		withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
@@ -350,6 +382,7 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 				_, err := b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) { m.Send(tx, "x", 1); return nil, nil })
 				return err
 			}
+
 			want := 0
 			if name == "memory, started later" { // the sender cannot know yet
 				if err := send(); err != nil {
@@ -361,6 +394,9 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
+			// Once the receiver is known, a send fails. Only an earlier one leaves a row, which
+			// counts as unhosted.
 			wantErr := protocol.ErrOtherStore
 			err = send()
 			elapse(time.Minute)
@@ -384,6 +420,7 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
 	const messages = 1000
 	withBank(t, 1, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// In the middle of a quick backlog, ten runs each take almost a minute, and then fail.
 		var runs atomic.Int64
 		b.onDeposit.Store(new(func(*accountTx) error {
 			if n := runs.Add(1); n > 300 && n <= 310 {
@@ -393,6 +430,7 @@ func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
 			elapse(10 * time.Microsecond)
 			return nil
 		}))
+
 		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
 			for range messages {
 				deposit.Send(tx, "dst", 1)
@@ -408,10 +446,10 @@ func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
 
 func TestMessagesShareTheCommitsOfASlowStore(t *testing.T) {
 	const messages = 1000
-	for _, d := range []time.Duration{5, 60, 150, 600} {
+	for _, d := range []time.Duration{5 * time.Millisecond, 60 * time.Millisecond, 150 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(d.String(), func(t *testing.T) {
 			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-				b.store.delay = d * time.Millisecond
+				b.store.delay = d
 				b.onDeposit.Store(new(func(*accountTx) error { elapse(10 * time.Microsecond); return nil }))
 				b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
 					for range messages {
@@ -419,15 +457,17 @@ func TestMessagesShareTheCommitsOfASlowStore(t *testing.T) {
 					}
 					return nil, nil
 				})
+
 				began := time.Now()
 				for b.stored()["dst"] < messages && time.Since(began) < 15*time.Minute {
 					elapse(b.store.delay)
 				}
+
 				if got := b.stored()["dst"]; got != messages {
 					t.Errorf("commits of %v: %d of %d messages took effect", b.store.delay, got, messages)
 				}
 				if b.store.commits.Load() > 100 {
-					t.Errorf("commits of %v: %d messages took %v and %d commits", b.store.delay, messages, time.Since(began), b.store.commits.Load())
+					t.Errorf("commits of %v: %d messages took %v and %d commits, want at most 100", b.store.delay, messages, time.Since(began), b.store.commits.Load())
 				}
 			})
 		})

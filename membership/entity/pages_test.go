@@ -126,6 +126,7 @@ func TestUnsafePurgeIsRefused(t *testing.T) {
 			b.t.Errorf("%s: got error %v, want %v", why, err, want)
 		}
 	}
+
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		wantRefusal(b, "a short age", time.Minute, transport.ErrBadRequest)
 		b.restart("n1", claimOnlyStore{b.store})
@@ -135,6 +136,7 @@ func TestUnsafePurgeIsRefused(t *testing.T) {
 		b.restart("n1", nil)
 		wantRefusal(b, "memory mode", 0, entity.ErrConfig)
 	})
+
 	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.kind.Handlers = nil
 		b.kind.Init = func(context.Context, *entity.Entity[account]) error { return nil }

@@ -21,10 +21,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-func (b *bank) operator(id string) entity.Admin {
-	return entity.Admin{Kernel: b.Node(id).Kernel(), Node: id}
-}
-
 // parkedRows returns the parked rows that an operator finds under a kind.
 func (b *bank) parkedRows(kind string) []entity.Pending {
 	b.t.Helper()
@@ -73,7 +69,7 @@ func TestMaxAttemptsParksUntilARetry(t *testing.T) {
 	// Each sends work to the key dst, and returns the kind that lists it, and its effect on the balance.
 	sources := map[string]func(b *bank) (kind string, effect int){
 		"message": func(b *bank) (string, int) { b.flood("src", "dst", 1); return "account", 1 },
-		"alarm":   func(b *bank) (string, int) { b.remind("dst", time.Second); return "account", 1000 },
+		"alarm":   func(b *bank) (string, int) { b.remind("dst", time.Second); return "account", alarmCredit },
 		"message from another kind": func(b *bank) (string, int) {
 			b.addSender()("dst")
 			if b.store == nil {
@@ -86,6 +82,7 @@ func TestMaxAttemptsParksUntilARetry(t *testing.T) {
 		"error": func() error { return errors.New("out of paper") },
 		"panic": func() error { panic("out of paper") },
 	}
+
 	for source, send := range sources {
 		for failure, fail := range failures {
 			t.Run(source+","+failure, func(t *testing.T) {
@@ -95,6 +92,9 @@ func TestMaxAttemptsParksUntilARetry(t *testing.T) {
 					b.onDeposit.Store(hook)
 					b.onAlarm.Store(hook)
 					kind, effect := send(b)
+
+					// The row is parked twice, after three runs each time. The handler is repaired
+					// before the second retry.
 					for _, want := range []int32{3, 6} { // a retry restores all attempts
 						elapse(time.Minute)
 						rows := b.parkedRows(kind)
@@ -109,6 +109,7 @@ func TestMaxAttemptsParksUntilARetry(t *testing.T) {
 							t.Fatalf("Retry = %v, %v", found, err)
 						}
 					}
+
 					elapse(15 * time.Second)
 					b.wantBalance("dst", effect)
 					if rows := b.parkedRows(kind); len(rows) > 0 {
@@ -274,6 +275,9 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 				c := newCrashingBank(b)
 				poison := b.keyOf("n2")
 				var repaired atomic.Bool
+
+				// The guilty row adds alarmCredit to its key, and then crashes n2 while healthy
+				// messages run there. Those must still see their first attempt.
 				hook := new(func(tx *accountTx) error {
 					if tx.Key() == poison && tx.State.Balance >= alarmCredit && !repaired.Load() {
 						elapse(500 * time.Millisecond)
@@ -286,6 +290,7 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 				})
 				b.onDeposit.Store(hook)
 				b.onAlarm.Store(hook)
+
 				b.spread(count)
 				if guilty == "alarm" {
 					b.remind(poison, time.Second)
@@ -304,6 +309,8 @@ func TestCrashesChargeOnlyTheGuiltyRow(t *testing.T) {
 				for i := range count {
 					b.wantBalance("k"+strconv.Itoa(i), 1)
 				}
+
+				// The key has its healthy deposit of 1, and after a retry that of the guilty row.
 				repaired.Store(true)
 				b.operator("n1").RetryAll(t.Context(), "account")
 				elapse(5 * time.Second)
@@ -374,11 +381,14 @@ func TestJobsThatCrashTheirHostTogetherFinish(t *testing.T) {
 	})
 }
 
+// A host can mark a row as crashed in the microseconds of its due time. A new row whose time has
+// those microseconds by chance must still run punctually, as a first attempt.
 func TestNewRowThatLooksLikeASuspectIsOnTime(t *testing.T) {
 	withPaths(t, 1, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank, s *faultyStore) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.onAlarm.Store(j.hook(0, nil))
+
 		for crashes := 1; crashes < store.MaxCrashes; crashes++ {
 			mark := time.Duration(store.MarkFor(store.StatusCrashed, crashes)) * time.Microsecond
 			due := time.Now().Truncate(time.Second).Add(5*time.Second + mark)
@@ -420,6 +430,8 @@ func TestBackoffIsNotMistakenForACrash(t *testing.T) {
 	})
 }
 
+// The owner is killed during the handler. If that counted as the message's one attempt, it would be
+// parked.
 func TestCrashOfTheReceiverChargesNoMessage(t *testing.T) {
 	withBank(t, 3, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		var j journal
@@ -429,6 +441,7 @@ func TestCrashOfTheReceiverChargesNoMessage(t *testing.T) {
 		elapse(2 * time.Second)
 		b.Kill("n3")
 		elapse(30 * time.Second)
+
 		b.wantBalance(dst, 1)
 		if runs := j.all(); len(runs) != 2 || runs[1].attempt != 1 {
 			t.Errorf("got the runs %v, want two as the first attempt", runs)
@@ -470,7 +483,7 @@ func TestLostRepliesToLeasesAreNoCrashes(t *testing.T) {
 			}
 			return 1
 		},
-		"alarm": func(b *bank) int { b.remind("dst", 5*time.Second); return 1000 },
+		"alarm": func(b *bank) int { b.remind("dst", 5*time.Second); return alarmCredit },
 	}
 	paths := map[string]func(*faultyStore) *faultyStore{"native": (*faultyStore).link, "adapter": (*faultyStore).adapter}
 	for source, send := range sources {
@@ -481,6 +494,8 @@ func TestLostRepliesToLeasesAreNoCrashes(t *testing.T) {
 					s := connect(b.store)
 					b.restart("n1", s)
 					effect := send(b)
+
+					// The first leases take effect, but their host gets an error.
 					var lost atomic.Int32
 					s.around(func(ctx context.Context, op storeOp, run func() error) error {
 						err := run()
@@ -490,6 +505,7 @@ func TestLostRepliesToLeasesAreNoCrashes(t *testing.T) {
 						return err
 					})
 					elapse(10 * time.Minute)
+
 					if rows := b.parkedRows("account"); len(rows) > 0 || lost.Load() < losses {
 						t.Fatalf("got the parked rows %+v after %d leases, want none after at least %d", rows, lost.Load(), losses)
 					}
@@ -506,22 +522,6 @@ func (b *bank) hasLeasedRow(ctx context.Context) bool {
 	return err == nil && slices.ContainsFunc(rows, func(m entity.Message) bool { return m.Kind == "account" && m.Attempts > 0 })
 }
 
-// pause pauses the messages and alarms of all accounts, as an operator does.
-func (b *bank) pause() {
-	b.t.Helper()
-	if err := b.operator("n1").Pause(b.within(time.Minute), "account"); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
-// resume resumes the messages and alarms of all accounts, as an operator does.
-func (b *bank) resume() {
-	b.t.Helper()
-	if err := b.operator("n1").Resume(b.within(time.Minute), "account"); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 func TestPauseHoldsMessagesAndAlarmsThroughARollout(t *testing.T) {
 	withBanks(t, 3, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
 		const count = 20
@@ -529,10 +529,13 @@ func TestPauseHoldsMessagesAndAlarmsThroughARollout(t *testing.T) {
 		b.onDeposit.Store(j.hook(2*time.Second, nil))
 		b.onAlarm.Store(j.hook(0, nil))
 		send := b.addSender()
+
+		// The pause begins during the first of five messages.
 		b.flood("src", "running", 5)
 		elapse(time.Second)
 		b.pause()
 
+		// More work arrives, also from another kind, and every host restarts.
 		b.spread(count)
 		send("other")
 		b.remind("alarm", time.Second)
@@ -594,6 +597,7 @@ func TestHostThatMissedAResumptionFollows(t *testing.T) {
 
 func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank) {
+		// The source gets a parked message, and one that waits because of a pause.
 		b.onDeposit.Store(new(func(*accountTx) error { return errOverdrawn }))
 		b.flood("src", "parked", 1)
 		elapse(time.Second)
@@ -608,6 +612,8 @@ func TestPauseAndParkedRowsSurviveACopy(t *testing.T) {
 		if stats.Messages != 2 || stats.States+stats.Deleted != 1 || err != nil {
 			t.Fatalf("CopyStore = %v, %v, want one key and 2 messages", stats, err)
 		}
+
+		// The copy is still paused, and a resumption runs only the waiting message.
 		b.restart("n1", to)
 		elapse(time.Minute)
 		b.wantBalance("waiting", 0)
@@ -724,11 +730,13 @@ func TestRolloutChargesNoAttempt(t *testing.T) {
 			k := slowAccounts(&runs)
 			k.Timeout, k.MaxAttempts, k.MaxDeliveries, k.MaxRate = time.Minute, 1, 4, 2
 			withBanks(t, 3, k, func(t *testing.T, b *bank) {
+				// Each key gets two jobs of 20 seconds, for which a hurried drain cannot wait.
 				b.change("src", func(tx *accountTx) {
 					for i := range 2 * keys {
 						slowDeposit.Send(tx, "k"+strconv.Itoa(i%keys), 20*time.Second)
 					}
 				})
+
 				for _, id := range []string{"n1", "n2", "n3"} {
 					elapse(7 * time.Second)
 					if err := b.hosts[id].Drain(b.within(drainTime)); err != nil {
@@ -737,6 +745,7 @@ func TestRolloutChargesNoAttempt(t *testing.T) {
 					b.hosts[id].Close()
 					b.start(b.Node(id))
 				}
+
 				elapse(8 * time.Minute)
 				if rows := b.parkedRows("account"); len(rows) > 0 {
 					t.Fatalf("got the parked rows %+v", rows)
@@ -753,6 +762,8 @@ func TestRetryAfterKeepsTheAttemptsAndTheBackoff(t *testing.T) {
 	for _, source := range []string{"message", "alarm"} {
 		t.Run(source, func(t *testing.T) {
 			withBanks(t, 2, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
+				// The handler fails, postpones itself 50 times, and fails again. Only the two
+				// failures are attempts.
 				const postponed = 50
 				var j journal
 				hook := new(func(tx *accountTx) error {
@@ -769,6 +780,7 @@ func TestRetryAfterKeepsTheAttemptsAndTheBackoff(t *testing.T) {
 					b.flood("src", "dst", 1)
 				}
 				elapse(2 * time.Minute)
+
 				runs, rows := j.all(), b.parkedRows("account")
 				if len(runs) != postponed+2 || runs[postponed+1].attempt != 2 || len(rows) != 1 || j.longestGap() > 3*time.Second {
 					t.Errorf("got the runs %v and the parked rows %+v, want %d prompt runs and one row", runs, rows, postponed+2)

@@ -132,6 +132,8 @@ func TestAlarmsOfDormantKeysArePunctual(t *testing.T) {
 	})
 }
 
+// A node polls for all its kinds in one statement. Here every poll that includes the kind t0 has a
+// fault.
 func TestOneKindDoesNotDelayThePollsOfOthers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")

@@ -33,6 +33,7 @@ func TestDeletedKeyLosesTheRepliesInItsReceipts(t *testing.T) {
 		for _, hasAlarms := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s,alarms=%t", name, hasAlarms), func(t *testing.T) {
 				withBank(t, 2, storeMode, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+					// The alarm is the last of the standard handlers.
 					if !hasAlarms {
 						b.kind.Handlers = b.kind.Handlers[:len(b.kind.Handlers)-1]
 						for _, node := range b.Nodes() {
@@ -41,6 +42,8 @@ func TestDeletedKeyLosesTheRepliesInItsReceipts(t *testing.T) {
 						}
 						elapse(time.Second)
 					}
+
+					// The call that deletes the key returns a secret, which its receipt keeps.
 					key := b.keyOf("n2")
 					b.deposit(key, 1, 1)
 					_, err := b.run(key, func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -50,15 +53,19 @@ func TestDeletedKeyLosesTheRepliesInItsReceipts(t *testing.T) {
 					if err != nil || !bytes.Contains(b.storedMeta(key), []byte(secret)) {
 						t.Fatalf("the deletion has no receipt; its error is %v", err)
 					}
+
+					// The host must erase it without any further call.
 					disturb(b)
 					elapse(3 * time.Minute)
 					if meta := b.storedMeta(key); bytes.Contains(meta, []byte(secret)) {
 						t.Errorf("three minutes after the deletion, the metadata is %q", meta)
 					}
+
+					// After that, the key causes no more work.
 					commits := b.store.commits.Load()
 					elapse(testenv.Size(5*time.Minute, time.Hour, time.Hour))
 					if s := b.hosts["n1"].Stats(); b.store.commits.Load() != commits || s.LateAlarms != 0 {
-						t.Errorf("%d further commits, and %d late alarms", b.store.commits.Load()-commits, s.LateAlarms)
+						t.Errorf("%d further commits, and %d late alarms, want none", b.store.commits.Load()-commits, s.LateAlarms)
 					}
 				})
 			})

@@ -41,6 +41,9 @@ func TestRepeatedRequestGetsTheFirstReply(t *testing.T) {
 				b.depositWithID("n1", key, "\x00\xff", 5, 5, nil)
 				b.deposit(key, 1, 6)
 				disturb(b)
+
+				// The repetition returns 5, although the balance is now 6. Another amount with that
+				// ID is refused.
 				b.depositWithID("n2", key, "\x00\xff", 5, 5, nil)
 				b.depositWithID("n2", key, "\x00\xff", 7, 0, entity.ErrRequestID)
 				b.wantBalance(key, 6)
@@ -51,13 +54,18 @@ func TestRepeatedRequestGetsTheFirstReply(t *testing.T) {
 
 func TestScopeOfARequestID(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: 10 * time.Minute}, func(t *testing.T, b *bank) {
+		// The empty ID is no ID, so both calls run.
 		b.depositWithID("n1", "a", "", 1, 1, nil)
 		b.depositWithID("n1", "a", "", 1, 2, nil)
+
+		// An ID belongs to one key and one method.
 		b.depositWithID("n1", "a", "id", 1, 3, nil)
 		b.depositWithID("n1", "b", "id", 9, 9, nil)
 		if got, err := pay.CallWithID(t.Context(), b.Node("n1"), "b", "id", payment{"c", 2}); got != 7 || err != nil {
 			t.Errorf("another method with the same ID = %d, %v, want 7", got, err)
 		}
+
+		// It returns the first reply, 3, until KeepRequests has passed.
 		elapse(10*time.Minute - time.Second)
 		b.depositWithID("n1", "a", "id", 1, 3, nil)
 		elapse(2 * time.Second)
@@ -69,6 +77,9 @@ func TestConcurrentRepetitionsOfASlowRequestOutlastADrain(t *testing.T) {
 	withBank(t, 3, storeMode, entity.Kind[account]{Timeout: time.Minute}, func(t *testing.T, b *bank) {
 		key := b.keyOf("n3")
 		b.onDeposit.Store(new(func(*accountTx) error { elapse(30 * time.Second); return nil }))
+
+		// Three nodes send the same request, and the owner drains during its run. It must commit
+		// once.
 		var callers sync.WaitGroup
 		for _, node := range b.Nodes() {
 			callers.Go(func() {
@@ -137,6 +148,9 @@ func TestRequestOutlivesItsDeletedKeyAndIsThenErased(t *testing.T) {
 			tx.Delete()
 			return secret, nil
 		})
+
+		// A second run would fail, so the reply after 6 minutes must be the kept one. After 12 it
+		// has expired.
 		for range 2 {
 			if got, err := runScript.CallWithID(t.Context(), b.Node("n1"), "k", "id", "close"); !bytes.Equal(got, secret) {
 				t.Errorf("got %q, %v, want %q", got, err, secret)

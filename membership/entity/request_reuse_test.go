@@ -30,6 +30,9 @@ func TestLateHandlerKeepsItsOwnRequest(t *testing.T) {
 			}
 			return n, nil
 		})}
+
+		// The call to "late" is delayed between the mailbox and its handler, until after its
+		// deadline.
 		delay := transport.Interceptor{Incoming: func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
 			if r.Server == "$tally/late" && r.Event == "$m/echo" {
 				elapse(2 * time.Second)
@@ -42,11 +45,14 @@ func TestLateHandlerKeepsItsOwnRequest(t *testing.T) {
 			if _, err := f.callWithin(time.Second, "n1", "late", "echo", 7); !errors.Is(err, entity.ErrUnknownOutcome) {
 				t.Fatalf("got error %v, want ErrUnknownOutcome", err)
 			}
+
+			// These calls would overwrite its invocation, if that were reused.
 			for n := range 100 {
 				if got, err := f.call("n1", "other", "echo", 100+n); got != 100+n || err != nil {
 					t.Fatalf("echo of %d = %d, %v", 100+n, got, err)
 				}
 			}
+
 			elapse(2 * time.Second)
 			synctest.Wait()
 			mu.Lock()

@@ -64,13 +64,6 @@ func (b *bank) localAdmin() entity.Admin {
 	return entity.Admin{Kernel: b.Node("n1").Kernel(), Node: "n1"}
 }
 
-func (b *bank) succeed(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 // echoWithID makes a request whose reply is data.
 func (b *bank) echoWithID(id string, data []byte, wantErr error) {
 	b.t.Helper()
@@ -96,6 +89,8 @@ func TestRequestIDsHaveAFlatCost(t *testing.T) {
 	})
 }
 
+// The commit of every 16th request moves a key's IDs from its record to the table. Request 20 is
+// repeated while the commit of request 32 is moving it.
 func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
 	for name, fault := range map[string]func(commit func() error) error{
 		"slow":       func(commit func() error) error { return commit() },
@@ -105,6 +100,7 @@ func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 				b.depositMany("k", 1, 31)
+
 				var repetition sync.WaitGroup
 				b.store.failNext(func(commit func() error) error {
 					repetition.Go(func() { b.depositMany("k", 20, 20) })
@@ -113,6 +109,8 @@ func TestRequestIsRecognizedDuringItsMove(t *testing.T) {
 				})
 				b.depositMany("k", 32, 32)
 				repetition.Wait()
+
+				// All 32 are still recognized. The ID of the 33rd stays in the record.
 				b.depositMany("k", 1, 33)
 				b.wantRequestRows("k", 32)
 			})
@@ -150,6 +148,8 @@ func TestShorterKeepRequestsAppliesToTheTable(t *testing.T) {
 
 func TestRequestIDsMoveOnlyAfterUpgradeStore(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// Without its format record the store counts as an older one, in which a key keeps at most
+		// 2000 IDs. A further call is refused, and a further message waits.
 		b.succeed(b.store.DeleteRows(t.Context(), entity.Rows{Records: []entity.StoredRecord{{Kind: ownKind, Key: "format"}}}))
 		b.reopen(b.store)
 		b.depositMany("k", 1, 2000)
@@ -159,6 +159,7 @@ func TestRequestIDsMoveOnlyAfterUpgradeStore(t *testing.T) {
 		b.wantBalance("k", 2000)
 		b.wantRequestRows("k", 0)
 
+		// After the upgrade, that message runs and moves all IDs to the table.
 		_, err := b.localAdmin().UpgradeStore(t.Context())
 		b.succeed(err)
 		elapse(time.Minute)
@@ -203,6 +204,8 @@ func (s keyPrefixer) Commit(ctx context.Context, c entity.Commit) (uint64, error
 
 func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{KeepRequests: time.Minute}, func(t *testing.T, b *bank) {
+		// Sixteen requests move to the table. The host then restarts behind a wrapper that calls
+		// their key "k".
 		secret := []byte("the door code is 0000")
 		b.scripts.Store(script("s"), func(context.Context, *accountTx) ([]byte, error) { return secret, nil })
 		_, err := runScript.CallWithID(t.Context(), b.Node("n1"), "tenant/k", "s", "s")
@@ -210,6 +213,8 @@ func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
 		b.depositMany("tenant/k", 1, 15)
 		b.reopen(keyPrefixer{b.store.Memory})
 
+		// The rows have expired, but still exist. A deletion must erase their replies, and the host
+		// must later remove them.
 		elapse(2 * time.Minute)
 		_, err = b.localAdmin().Delete(t.Context(), "account", "k")
 		b.succeed(err)
@@ -227,11 +232,13 @@ func TestRequestRowsAreMaintainedBehindAWrapper(t *testing.T) {
 func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 	for _, erase := range []func(entity.Admin, context.Context, string, string) (bool, error){entity.Admin.Erase, entity.Admin.Delete} {
 		withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			// So many requests move their IDs and replies to the table.
 			secret := []byte("the door code is 0000")
 			b.deposit("k", 1, 1)
 			for n := range 640 {
 				b.echoWithID(strconv.Itoa(n), secret, nil)
 			}
+
 			_, err := erase(b.localAdmin(), t.Context(), "account", "k")
 			b.succeed(err)
 			for _, row := range requestRows(t, b.store.Memory, "account", "k") {
@@ -239,6 +246,8 @@ func TestOperatorErasesTheRepliesInTheTable(t *testing.T) {
 					t.Fatalf("the row %x has more than the tag of its reply", row.ID.Name)
 				}
 			}
+
+			// The IDs remain, so a repetition is recognized, but has no reply.
 			elapse(3 * time.Minute)
 			if n, _, err := b.store.Purge(t.Context(), "account", "", time.Second); n != 0 || err != nil {
 				t.Errorf("Purge = %d, %v, want it to spare a key with request IDs", n, err)
@@ -283,10 +292,14 @@ func TestCopyStoreKeepsRequestRows(t *testing.T) {
 			b.echoWithID(id, large, nil)
 		}
 		b.hosts["n1"].Close()
+
+		// A copy that could not keep the 606 requests is refused.
 		to := newFaultyStore()
 		if _, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: b.store, To: struct{ entity.BulkStore }{to}}); !errors.Is(err, entity.ErrConfig) {
 			t.Errorf("a copy to a store without the table: got error %v, want ErrConfig", err)
 		}
+
+		// On a full copy, repetitions get their first replies.
 		_, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: b.store, To: to})
 		b.succeed(err)
 		b.store = to
@@ -399,16 +412,23 @@ func TestExportHasTheRequestRowsOfItsStates(t *testing.T) {
 func TestEnqueuedRequestRunsOnce(t *testing.T) {
 	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx := t.Context()
+
+		// The messages have the IDs 1 to 50, each twice, and calls use the first five. Together
+		// they add 50.
 		var items []entity.EnqueueItem[int]
 		for n := range 100 {
 			items = append(items, entity.EnqueueItem[int]{Key: "k", ID: strconv.Itoa(1 + n/2), Request: 1})
 		}
 		b.depositMany("k", 1, 5)
+
+		// All are enqueued twice, with a withdrawal that fails while the balance is too low.
 		for range 2 {
 			b.succeed(deposit.EnqueueMany(ctx, b.store, items))
 			b.succeed(deposit.EnqueueWithID(ctx, b.store, "k", "fails at first", -60))
 			elapse(5 * time.Second)
 		}
+
+		// Now the withdrawal commits, once. A different request with the ID 1 cannot run.
 		b.deposit("k", 100, 150)
 		b.succeed(deposit.EnqueueWithID(ctx, b.store, "k", "1", 7))
 		elapse(time.Minute)

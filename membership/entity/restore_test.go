@@ -98,6 +98,8 @@ func (d *deployment) finishBilling(ids *lineLog) []string {
 	return got
 }
 
+// Work that was pending in a backup runs again after a restore. It must have the same values of
+// Tx.ID, so that an external service can recognize it.
 func TestWorkKeepsItsIDsAfterARestore(t *testing.T) {
 	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
 		var ids lineLog

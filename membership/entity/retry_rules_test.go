@@ -8,6 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
+// One row gets a scripted series of runs. Its status, and whether RetryAll runs it again, must be
+// the same for a message and an alarm, in either mode.
 func TestBothModesParkAndRetryAlike(t *testing.T) {
 	type run = func() error
 	fail := func() error { return errOverdrawn }
@@ -18,6 +20,7 @@ func TestBothModesParkAndRetryAlike(t *testing.T) {
 	postpone := func(d time.Duration) run {
 		return func() error { return entity.RetryAfter(d) }
 	}
+
 	scenarios := []struct {
 		name        string
 		maxAttempts int
@@ -38,6 +41,7 @@ func TestBothModesParkAndRetryAlike(t *testing.T) {
 		"message": func(b *bank) { b.flood("src", "dst", 1) },
 		"alarm":   func(b *bank) { b.remind("dst", time.Millisecond) },
 	}
+
 	for _, tt := range scenarios {
 		for source, send := range sources {
 			t.Run(tt.name+","+source, func(t *testing.T) {

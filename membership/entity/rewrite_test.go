@@ -31,6 +31,9 @@ func TestRewriteUpgradesStatesBesideCalls(t *testing.T) {
 		}
 		f.want("n1", "0", "read", 7) // it is active, with the old state saved
 		f.want("n1", "1", "inc", 8)
+
+		// Key 1 is already upgraded, and is incremented at each report of progress. There must be
+		// at least four.
 		calls := 8
 		r, err := a.Rewrite(t.Context(), "tally", entity.RewriteOptions{Batch: 7, Progress: func(entity.Rewritten) {
 			calls++
@@ -39,12 +42,16 @@ func TestRewriteUpgradesStatesBesideCalls(t *testing.T) {
 		if want := (entity.Rewritten{Keys: keys, Upgraded: keys - 1}); r != want || err != nil || calls < 12 {
 			t.Errorf("got %+v, %v after %d reports, want %+v", r, err, calls-8, want)
 		}
+
+		// Every saved state now has the new shape.
 		for e, err := range a.Scan(t.Context(), "tally") {
 			var s tally
 			if err := errors.Join(err, wire.UnmarshalStrict(e.State, &s)); err != nil || s.N != 7 && e.Key != "1" {
 				t.Errorf("key %s has the state %+v, %v", e.Key, s, err)
 			}
 		}
+
+		// The rewrite has left no entity of its own active.
 		elapse(time.Second)
 		if n := f.host("n1").Stats().Active + f.host("n2").Stats().Active; n != 2 {
 			t.Errorf("%d entities are active, want the 2 that were called", n)
@@ -81,6 +88,7 @@ func TestRewriteRebuildsDocuments(t *testing.T) {
 
 func TestResumedRewriteRemembersItsFailures(t *testing.T) {
 	withDocumentBank(t, entity.Kind[account]{}, func(t *testing.T, b documentBank) {
+		// A rewrite will fail for the keys "a" and "b", and succeed for "c".
 		b.deployDocument(nil)
 		if _, err := b.store.Swap(t.Context(), "account", "a", 0, []byte("unreadable")); err != nil {
 			t.Fatal(err)
@@ -89,6 +97,7 @@ func TestResumedRewriteRemembersItsFailures(t *testing.T) {
 		b.deposit("c", 1, 1)
 		b.deployDocument(accountDocument)
 
+		// Interrupt it after the batch with both failures.
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		var failed []string
@@ -99,8 +108,9 @@ func TestResumedRewriteRemembersItsFailures(t *testing.T) {
 		}
 		r, err := b.operator.Rewrite(ctx, "account", o)
 		if !errors.Is(err, context.Canceled) || r.Keys != 2 {
-			t.Fatalf("the interrupted rewrite returned %+v, %v", r, err)
+			t.Fatalf("the interrupted rewrite returned %+v, %v, want 2 keys and a cancellation", r, err)
 		}
+
 		o.Resume = r.Resume
 		r, err = b.operator.Rewrite(t.Context(), "account", o)
 		if r != (entity.Rewritten{Keys: 3, Failed: 2}) || !errors.Is(err, entity.ErrIncomplete) || !slices.Equal(failed, []string{"a", "b"}) {
@@ -108,8 +118,9 @@ func TestResumedRewriteRemembersItsFailures(t *testing.T) {
 		}
 		b.wantDocuments(documents{"c": "1"})
 
+		// The token is valid only for its kind and its program.
 		if _, err := b.operator.Rewrite(t.Context(), "other", o); !errors.Is(err, entity.ErrConfig) {
-			t.Errorf("with the token of another kind: got error %v", err)
+			t.Errorf("with the token of another kind: got error %v, want ErrConfig", err)
 		}
 		b.deployDocument(nil)
 		if r, err := b.operator.Rewrite(t.Context(), "account", o); err == nil || !strings.Contains(err.Error(), "rollout") || r.Resume != "" {

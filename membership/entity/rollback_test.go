@@ -160,11 +160,15 @@ func (r *alarmRuns) want(t *testing.T, first, second int) {
 func TestRollbackKeepsAnUndeclaredAlarm(t *testing.T) {
 	for declared := range 2 {
 		withDeployments(t, func(t *testing.T, d *deployment) {
+			// A release with two alarms sets the second one for four keys.
 			var runs alarmRuns
 			deploy(d, timetables(2, runs.count))
 			for _, key := range []string{"idle", "written", "set", "deleted"} {
 				d.setTime(key, 1, 10*time.Second)
 			}
+
+			// Roll back to a release with no alarm, or only the first, and change three of the
+			// keys.
 			deploy(d, timetables(declared, runs.count))
 			d.setTime("written", 0, 40*time.Second)
 			d.must(d.Set(t.Context(), "plan", "set", timetable{1: time.Now()}))
@@ -175,6 +179,8 @@ func TestRollbackKeepsAnUndeclaredAlarm(t *testing.T) {
 			if lines := d.log.take("does not declare"); len(lines) != 1 {
 				t.Errorf("got the warnings %q, want one", lines)
 			}
+
+			// After the next upgrade, the second alarm runs for all but the deleted key.
 			deploy(d, timetables(2, runs.count))
 			elapse(time.Minute)
 			runs.want(t, 1, 3)
@@ -184,6 +190,8 @@ func TestRollbackKeepsAnUndeclaredAlarm(t *testing.T) {
 
 func TestRewriteSchedulesAndRetiresAlarms(t *testing.T) {
 	withDeployments(t, func(t *testing.T, d *deployment) {
+		// A release stores times for an alarm that it lacks. After an upgrade, a rewrite schedules
+		// them.
 		var runs alarmRuns
 		deploy(d, timetables(1, runs.count))
 		d.setTime("new", 1, 10*time.Second)
@@ -193,6 +201,7 @@ func TestRewriteSchedulesAndRetiresAlarms(t *testing.T) {
 		elapse(10 * time.Second)
 		runs.want(t, 0, 1)
 
+		// After a rollback, a rewrite removes the one that is not yet due, so it causes no warning.
 		deploy(d, timetables(1, runs.count))
 		d.rewrite()
 		elapse(30 * time.Second)
@@ -204,6 +213,7 @@ func TestRewriteSchedulesAndRetiresAlarms(t *testing.T) {
 
 func TestPostponedAlarmYieldsToAnother(t *testing.T) {
 	withDeployments(t, func(t *testing.T, d *deployment) {
+		// On each of three keys, alarm 0 postpones its first run by a minute.
 		var runs alarmRuns
 		k := timetables(2, func(index int) error {
 			if runs[index].Add(1) <= 3 && index == 0 {
@@ -215,10 +225,15 @@ func TestPostponedAlarmYieldsToAnother(t *testing.T) {
 		for _, key := range []string{"before", "same time", "after"} {
 			d.setTime(key, 0, time.Second)
 		}
+
+		// Alarm 1 is due within that minute. It is set before the postponement, for the same time,
+		// or afterward.
 		d.setTime("before", 1, 20*time.Second)
 		d.setTime("same time", 1, time.Second)
 		elapse(5 * time.Second)
 		d.setTime("after", 1, 15*time.Second)
+
+		// Despite a restart, alarm 1 does not wait for alarm 0, which runs again after its minute.
 		deploy(d, k)
 		elapse(20 * time.Second)
 		runs.want(t, 3, 3)
@@ -227,6 +242,9 @@ func TestPostponedAlarmYieldsToAnother(t *testing.T) {
 	})
 }
 
+// An earlier state with Subscribed false would decode as the current type, with the opposite
+// meaning. So Upgrade must see it. A later state with a zero field, which Upgrade rejects, is still
+// readable.
 func TestUpgradeSeesAZeroField(t *testing.T) {
 	type earlier struct {
 		Tags       []string
@@ -248,6 +266,7 @@ func TestUpgradeSeesAZeroField(t *testing.T) {
 			return current{old.Tags, !old.Subscribed}, err
 		}
 		deploy(d, k)
+
 		for key, state := range map[string]any{
 			"muted": earlier{}, "muted in JSON": entity.JSON(`{"Tags": [], "Subscribed": false}`),
 			"subscribed": earlier{Subscribed: true}, "current": current{}, "later": later{},
@@ -257,6 +276,7 @@ func TestUpgradeSeesAZeroField(t *testing.T) {
 		if r := d.rewrite(); r.Upgraded != 3 {
 			t.Errorf("got %+v, want 3 upgraded states", r)
 		}
+
 		for item, err := range (entity.Kind[current]{Name: "plan"}).Scan(t.Context(), d.nodes[0]) {
 			if err != nil || item.State.Muted != strings.HasPrefix(item.Key, "muted") {
 				t.Errorf("got %+v, %v", item, err)
@@ -283,12 +303,15 @@ func TestInitKindWarnsOnceOfEachDroppedField(t *testing.T) {
 	})
 }
 
+// With SharesIDs, a request ID that one of two methods has used is refused by the other. So each of
+// the two IDs deposits once.
 func TestSuccessorSharesRequestIDs(t *testing.T) {
 	successor := entity.Method[int, int]{Kind: "account", Name: "deposit.v2", SharesIDs: deposit.Name}
 	handler := entity.Handle(successor, func(_ context.Context, tx *accountTx, n int) (int, error) {
 		tx.State.Balance += n
 		return tx.State.Balance, nil
 	})
+
 	withBank(t, 1, storeMode, entity.Kind[account]{Handlers: []entity.Handler[account]{handler}}, func(t *testing.T, b *bank) {
 		for i, step := range []struct {
 			method entity.Method[int, int]

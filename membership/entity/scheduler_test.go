@@ -24,16 +24,6 @@ import (
 
 // These tests check the guarantees of the scheduler, natively and through the adapter.
 
-// enqueueEach adds n deposits of 1 for each key.
-func (b *bank) enqueueEach(n int, keys ...string) {
-	b.t.Helper()
-	for _, key := range slices.Repeat(keys, n) {
-		if err := deposit.Enqueue(b.t.Context(), b.store, key, 1); err != nil {
-			b.t.Fatal(err)
-		}
-	}
-}
-
 // keysOwnedBy returns n keys of a host that begin with prefix.
 func (b *bank) keysOwnedBy(id, prefix string, n int) (keys []string) {
 	for i := 0; len(keys) < n; i++ {
@@ -93,6 +83,9 @@ func TestMessageBehindALongCallKeepsNoSlot(t *testing.T) {
 			go slowDeposit.Call(b.within(time.Minute), b.Node("n1"), key, 30*time.Second)
 		}
 		elapse(time.Second)
+
+		// These messages wait behind the calls. A later one to an idle key must still get the only
+		// slot.
 		b.enqueueEach(1, busy...)
 		elapse(time.Millisecond)
 		b.enqueueEach(1, "idle")
@@ -178,6 +171,9 @@ func TestStoppedHostHoldsNoRows(t *testing.T) {
 				b.onDeposit.Store(new(journal).hook(50*time.Millisecond, nil))
 				b.enqueueEach(1, b.keysOwnedBy("n1", "k", 100)...)
 				elapse(200 * time.Millisecond)
+
+				// The host has leased rows in advance, beyond the 8 that run. It must return them
+				// as it stops.
 				before := b.leasedRows()
 				stop(b)
 				if after := b.leasedRows(); before <= 8 || after > 0 {
@@ -188,6 +184,8 @@ func TestStoppedHostHoldsNoRows(t *testing.T) {
 	}
 }
 
+// Each key is named for the status that its message will have. Only the failed one counts for
+// Stats.OldestMessage and for RetryAll.
 func TestStatusDecidesTheAgeAndRetryAll(t *testing.T) {
 	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
 		b.onDeposit.Store(new(func(tx *accountTx) error {
@@ -199,16 +197,19 @@ func TestStatusDecidesTheAgeAndRetryAll(t *testing.T) {
 			}
 			return errOverdrawn
 		}))
+
 		b.enqueueEach(1, "running", "postponed")
 		elapse(25 * time.Second)
 		if age := b.hosts["n1"].Stats().OldestMessage; age != 0 {
 			t.Errorf("healthy work has the age %v", age)
 		}
+
 		b.enqueueEach(1, "failed")
 		elapse(21 * time.Second)
 		if age := b.hosts["n1"].Stats().OldestMessage; age < 10*time.Second || age > 21*time.Second {
 			t.Errorf("got the age %v, want that of the failing row", age)
 		}
+
 		for _, p := range b.queuedRows(3) {
 			if p.Status != p.Key {
 				t.Errorf("got the status %q, want %q", p.Status, p.Key)
@@ -324,6 +325,9 @@ func TestLockedRowsTakeNoTurns(t *testing.T) {
 		b.restart("n1", s)
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
+
+		// Another session locks the ten oldest rows. A newer row must still get the host's only
+		// turn.
 		b.pause()
 		b.enqueueEach(1, b.keysOwnedBy("n1", "k", locked)...)
 		for _, row := range b.queuedRows(locked) {
@@ -333,6 +337,8 @@ func TestLockedRowsTakeNoTurns(t *testing.T) {
 		b.enqueueEach(1, "free")
 		b.resume()
 		j.await(t, 1, time.Second)
+
+		// The host does not spin on the locked rows, and runs them soon after their release.
 		elapse(time.Minute)
 		if n := s.changes.Load(); n > 60*locked {
 			t.Errorf("got %d statements in a minute, want at most one a second for each row", n)
@@ -359,6 +365,8 @@ func TestBacklogSurvivesAChangeToTheJavaScriptLayout(t *testing.T) {
 	})
 }
 
+// Each store is listed with the cause that its one warning must name. The bare store gets no
+// warning.
 func TestAdapterIsReportedOnce(t *testing.T) {
 	for cause, s := range map[string]entity.Store{
 		"":              storetest.NewMemory(),
@@ -381,6 +389,8 @@ func TestAdapterIsReportedOnce(t *testing.T) {
 	}
 }
 
+// One job crashes its host, so the 20 jobs of ten minutes that ran with it are suspects too. The
+// host must find the guilty one without running them one at a time.
 func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
@@ -398,10 +408,12 @@ func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {
 					elapse(10 * time.Minute)
 					return nil
 				}))
+
 				for _, key := range slices.Insert(b.keysOwnedBy("n1", "k", jobs), place, "poison") {
 					b.enqueueEach(1, key)
 					elapse(time.Millisecond)
 				}
+
 				c.supervise(70 * time.Minute) // one at a time, they need 200
 				if p := b.queuedRows(1)[0]; p.Key != "poison" || !p.Parked || c.crashes != 4 {
 					t.Errorf("got %+v after %d crashes, want the poison parked after 4", p, c.crashes)
@@ -493,12 +505,16 @@ func TestOldRowsOfIdleKeysStartBesideManyBacklogs(t *testing.T) {
 
 func TestDropReportsAnUnreachableOwner(t *testing.T) {
 	withPaths(t, 3, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank, _ *faultyStore) {
+		// A message waits behind a slow call on n2.
 		key := b.keyOf("n2")
 		go slowDeposit.Call(b.within(time.Minute), b.Node("n2"), key, 4*time.Second)
 		elapse(time.Second)
 		b.enqueueEach(1, key)
 		elapse(time.Second)
 		id := b.queuedRows(1)[0].ID
+
+		// The drop deletes its row, but cannot tell n2, which may therefore still start the
+		// handler.
 		b.Partition("n2")
 		a := entity.Admin{Kernel: b.Node("n1").Kernel(), Node: "n1"}
 		found, err := a.Drop(b.within(time.Second), "account", id)
@@ -514,6 +530,8 @@ func TestRunningWorkHasNoAgeInEitherMode(t *testing.T) {
 		slow := new(journal).hook(55*time.Second, nil)
 		b.onDeposit.Store(slow)
 		b.onAlarm.Store(slow)
+
+		// A message and an alarm have been running for over 20 seconds, which is no delay.
 		own, receiver := b.keysOwnedBy("n1", "k", 2), b.keyOf("n2")
 		b.flood(own[0], receiver, 1)
 		b.remind(own[1], time.Second)
@@ -521,11 +539,14 @@ func TestRunningWorkHasNoAgeInEitherMode(t *testing.T) {
 		if s := b.hosts["n1"].Stats(); s.Messages != 1 || s.OldestMessage+s.OldestAlarm != 0 {
 			t.Errorf("got %d messages and the ages %v and %v, want 1 and no ages", s.Messages, s.OldestMessage, s.OldestAlarm)
 		}
+
 		for _, p := range b.queuedRows(2) {
 			if p.Status != "running" {
 				t.Errorf("%s has the status %q, want running", p.Key, p.Status)
 			}
 		}
+
+		// A second message waits behind the first, and does have an age.
 		b.flood(own[0], receiver, 1)
 		elapse(22 * time.Second)
 		if age := b.hosts["n1"].Stats().OldestMessage; age < 10*time.Second || age > 22*time.Second {

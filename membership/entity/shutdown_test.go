@@ -31,12 +31,15 @@ func TestStandaloneHostDoesNotWaitForAReceiver(t *testing.T) {
 	}
 }
 
+// In memory mode the states have nowhere to go, so at least one drain must fail with ErrNoHost.
+// With a store, all succeed.
 func TestAllHostsDrainAtOnce(t *testing.T) {
 	for want, k := range map[error]entity.Kind[tally]{entity.ErrNoHost: {}, nil: {Store: storetest.NewMemory()}} {
 		withFixture(t, 3, k, func(t *testing.T, f *fixture) {
 			for _, c := range f.Nodes() {
 				f.want("n1", f.keysOf(c.ID(), 1)[0], "inc", 1)
 			}
+
 			var wg sync.WaitGroup
 			errs := make([]error, 3)
 			for i, c := range f.Nodes() {
@@ -48,7 +51,8 @@ func TestAllHostsDrainAtOnce(t *testing.T) {
 					}
 				})
 			}
-			if wg.Wait(); !errors.Is(errors.Join(errs...), want) {
+			wg.Wait()
+			if !errors.Is(errors.Join(errs...), want) {
 				t.Errorf("got errors %v, want %v", errs, want)
 			}
 		})
@@ -91,12 +95,15 @@ func TestDiscardedStatesAreLoggedWithTheCause(t *testing.T) {
 			f := &fixture{t: t, hosts: make(map[string]*entity.Host)}
 			f.kind = entity.Kind[tally]{Name: "tally", Init: func(_ context.Context, e *entity.Entity[tally]) error { f.register(e); return nil }}
 			f.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Logger = logger }}.New(t, 2)
+
+			// The only host gets a state, and then loses it.
 			f.start(f.Node("n1"))
 			f.want("n1", "a", "inc", 1)
 			discard(f.host("n1"), f.Node("n1"))
 			synctest.Wait()
 			f.host("n1").Close()
 		})
+
 		if !strings.Contains(log.String(), cause) {
 			t.Errorf("the log lacks %q:\n%s", cause, &log)
 		}

@@ -59,6 +59,8 @@ func (f *fixture) overwrite(key string, state any) {
 	}
 }
 
+// overwrite changes the stored state without the host's knowledge. The handler "careless" ignores
+// the errors of Fence.
 func TestStaleCacheNeverDecidesACall(t *testing.T) {
 	init := func(_ context.Context, e *entity.Entity[tally]) error {
 		entity.Update(e, "careless", func(ctx context.Context, s *tally, _ int) (int, error) {
@@ -72,9 +74,14 @@ func TestStaleCacheNeverDecidesACall(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{Store: storetest.NewMemory(), Init: init}, func(t *testing.T, f *fixture) {
 		key := f.keysOf("n2", 1)[0]
 		f.want("n1", key, "inc", 1)
+
+		// Peek may answer from the cache, but Read may not.
 		f.overwrite(key, tally{N: 5})
 		f.want("n1", key, "peek", 1)
 		f.want("n1", key, "read", 5)
+
+		// Any update on a stale state conflicts, even one that fails. The next one sees the stored
+		// state.
 		for i, event := range []string{"inc", "refuse", "fence", "careless", "delete"} {
 			f.overwrite(key, tally{N: 10 * i})
 			f.wantErr("n1", key, event, 0, entity.ErrConflict)
@@ -88,6 +95,9 @@ func TestStoreFailuresAreTyped(t *testing.T) {
 	store := &brokenStore{Store: storetest.NewMemory()}
 	withFixture(t, 2, entity.Kind[tally]{Store: store}, func(t *testing.T, f *fixture) {
 		key := f.keysOf("n2", 1)[0]
+
+		// Collect the errors of a write whose reply is lost, a write that is not sent, and a
+		// timeout.
 		store.swaps.Store(true)
 		unknown := f.wantErr("n1", key, "inc", 0, entity.ErrUnknownOutcome)
 		store.unsent.Store(true)
@@ -95,21 +105,28 @@ func TestStoreFailuresAreTyped(t *testing.T) {
 		store.unsent.Store(false)
 		_, timeout := f.callWithin(time.Millisecond, "n1", "slow", "sleep", 10)
 		elapse(time.Second)
+
+		// Only the first three are safe to retry, because they consist of unsent writes.
 		for i, err := range []error{
 			unsent, fmt.Errorf("wrapped: %w", unsent), errors.Join(unsent, unsent),
 			unknown, timeout, errors.Join(unsent, timeout), f.wantErr("n1", key, "refuse", 0, errTallyRefused), nil,
 		} {
-			if got := entity.SafeToRetry(err); got != (i < 3) {
-				t.Errorf("SafeToRetry(%v) = %t", err, got)
+			if got, want := entity.SafeToRetry(err), i < 3; got != want {
+				t.Errorf("SafeToRetry(%v) = %t, want %t", err, got, want)
 			}
 		}
+
+		// The write with the unknown outcome had taken effect.
 		store.swaps.Store(false)
 		f.want("n1", key, "inc", 2)
+
+		// While reads fail, even a handler's refusal cannot be confirmed.
 		store.loads.Store(true)
 		f.wantErr("n1", key, "refuse", 0, entity.ErrStore)
 		f.wantErr("n1", key, "read", 0, entity.ErrStore)
 		store.loads.Store(false)
 		f.want("n1", key, "peek", 2)
+
 		f.overwrite(key, "not a tally")
 		f.wantErr("n1", key, "read", 0, entity.ErrBadState)
 		f.wantErr("n1", key, "inc", 0, entity.ErrBadState)
@@ -128,6 +145,8 @@ func TestStatesAndFencingTokensSurviveACrash(t *testing.T) {
 			}
 			last = token
 		}
+
+		// The tokens keep growing through a crash of the owner, and a deletion of the key.
 		f.want("n1", key, "inc", 1)
 		fence()
 		f.Kill("n2")
@@ -154,7 +173,8 @@ func TestOverloadedKeyShedsLoad(t *testing.T) {
 				}
 			})
 		}
-		if wg.Wait(); done.Load() < 590 || other.Load() > 0 {
+		wg.Wait()
+		if done.Load() < 590 || other.Load() > 0 {
 			t.Errorf("%d calls succeeded and %d failed without being refused, want 600 and 0", done.Load(), other.Load())
 		}
 		f.want("n1", "hot", "read", int(done.Load()))
@@ -171,6 +191,7 @@ func TestCacheOfPeekAndTimersCatchesUp(t *testing.T) {
 	}
 	store := &brokenStore{Store: storetest.NewMemory()}
 	withFixture(t, 1, entity.Kind[tally]{Store: store, Init: init}, func(t *testing.T, f *fixture) {
+		// Both entities cache the zero state, and then another process stores 5.
 		for _, key := range []string{"peek", "timer"} {
 			f.want("n1", key, "peek", 0)
 			elapse(3 * time.Second)
@@ -181,6 +202,8 @@ func TestCacheOfPeekAndTimersCatchesUp(t *testing.T) {
 		if commits := f.host("n1").Stats().Commits; seen.Load() != 5 || commits != 0 {
 			t.Errorf("the timer saw %d and wrote %d times, want 5 and no write", seen.Load(), commits)
 		}
+
+		// While the store fails, Peek keeps answering from the cache.
 		store.loads.Store(true)
 		elapse(3 * time.Second)
 		f.want("n1", "peek", "peek", 5)

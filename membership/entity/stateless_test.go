@@ -58,6 +58,8 @@ func TestStatelessJobsLeaveNothing(t *testing.T) {
 			b.enqueueEach(1, strconv.Itoa(i))
 		}
 		elapse(5 * time.Second)
+
+		// Only "sum" stays active. The jobs leave no records either, except through the adapter.
 		b.wantBalance("sum", jobs)
 		b.wantActiveEntities(1)
 		for i := range jobs {
@@ -76,12 +78,15 @@ func TestStatelessKeyInRegularUse(t *testing.T) {
 				t.Errorf("two runs have the ID %s", tx.ID())
 			}
 		})
+
+		// A key that keeps getting jobs stays active, as "sum" does.
 		for _, n := range []int{1, 1, 20} {
 			b.enqueueEach(n, "job")
 			elapse(time.Second)
 		}
 		b.wantActiveEntities(2)
 
+		// The 23rd job commits once, although the reply to its commit is lost.
 		s.failNext(loseReply)
 		b.enqueueEach(1, "job")
 		elapse(time.Minute)
@@ -90,6 +95,7 @@ func TestStatelessKeyInRegularUse(t *testing.T) {
 			t.Errorf("the job left a record: got %t, want %t", got, want)
 		}
 
+		// The key can still get a state.
 		b.onDeposit.Store(nil)
 		b.enqueueEach(1, "job")
 		elapse(time.Second)

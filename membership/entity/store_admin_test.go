@@ -17,6 +17,8 @@ import (
 func TestStoreAdminAgreesWithTheHosts(t *testing.T) {
 	withPaths(t, 2, entity.Kind[account]{MaxAttempts: 1}, func(t *testing.T, b *bank, s *faultyStore) {
 		ctx, direct := t.Context(), entity.StoreAdmin{Store: s}
+
+		// Two messages and an alarm are parked.
 		b.failByKey()
 		b.enqueueEach(1, "x", "y")
 		b.remind("alarm", time.Second)
@@ -33,6 +35,8 @@ func TestStoreAdminAgreesWithTheHosts(t *testing.T) {
 		if testenv.Must(direct.Drop(ctx, "other", rows[0].ID)) {
 			t.Error("dropped the row of another kind")
 		}
+
+		// The hosts notice a retry that has bypassed them.
 		b.onDeposit.Store(nil)
 		b.onAlarm.Store(nil)
 		n := testenv.Must(direct.RetryAll(ctx, "account"))
@@ -50,6 +54,8 @@ func TestShortListingHasTheNewestFailure(t *testing.T) {
 			b.enqueueEach(1, key)
 			elapse(5 * time.Second)
 		}
+
+		// Of five parked rows, a listing of two has the oldest and the newest.
 		all := testenv.Must(b.operator("n1").Pending(t.Context(), "account", 10))
 		want := []entity.Pending{all[0], all[4]}
 		for name, list := range map[string]func(context.Context, string, int) ([]entity.Pending, error){
@@ -107,6 +113,8 @@ func TestStoreAdminErasesAKeyOfAStoreWithoutAQueue(t *testing.T) {
 	ctx, memory := t.Context(), storetest.NewMemory()
 	direct := entity.StoreAdmin{Store: struct{ plainStore }{memory}}
 	version := testenv.Must(memory.Swap(ctx, "plain", "k", 0, []byte{1}))
+
+	// The second round finds nothing.
 	for _, want := range []bool{true, false} {
 		if got, err := direct.Get(ctx, "plain", "k"); (got.State != nil) != want || err != nil {
 			t.Errorf("Get = %+v, %v, want a state: %t", got, err, want)
@@ -115,6 +123,7 @@ func TestStoreAdminErasesAKeyOfAStoreWithoutAQueue(t *testing.T) {
 			t.Errorf("Erase = %t, %v, want %t", found, err, want)
 		}
 	}
+
 	if _, err := memory.Swap(ctx, "plain", "k", version, []byte{2}); !errors.Is(err, entity.ErrConflict) {
 		t.Errorf("the write of a stale host got %v, want ErrConflict", err)
 	}

@@ -26,6 +26,9 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 			eachModel(t, func(t *testing.T, m model) {
 				withLinks(t, nativePath, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 					f.wantNoFailures("before the outage", time.Second)
+
+					// Both hosts lose the store. The checks begin once they have had 30 seconds to
+					// notice.
 					for _, l := range f.links {
 						l.fault.Store(fault)
 					}
@@ -45,7 +48,7 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 					for id := range f.links {
 						s := f.host(id).Stats()
 						if !strings.Contains(s.StoreFault, fault.cause) || s.StoreErrors == 0 {
-							t.Errorf("during the outage, %s reports %+v", id, s)
+							t.Errorf("during the outage, %s reports %+v, want the fault and its errors", id, s)
 						}
 						if want := fault.reads && m == methodModel; s.BacklogUnknown != want {
 							t.Errorf("%s has BacklogUnknown = %v, want %v", id, s.BacklogUnknown, want)
@@ -59,9 +62,11 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 					f.wantNoFailures("after the outage", 15*time.Second)
 					for id := range f.links {
 						if s := f.host(id).Stats(); s.StoreFault != "" || s.BacklogUnknown {
-							t.Errorf("after the outage, %s reports %+v", id, s)
+							t.Errorf("after the outage, %s reports %+v, want no fault and a known backlog", id, s)
 						}
 					}
+
+					// Each host has logged the start and the end once, and neither has withdrawn.
 					f.wantLines(2, "store is failing", fault.cause)
 					f.wantLines(2, "store has recovered")
 					f.wantLines(0, "giving up")
@@ -155,14 +160,17 @@ func TestHostThatAloneLosesTheStoreGivesUpItsKeys(t *testing.T) {
 		t.Run(fault.name, func(t *testing.T) {
 			eachModel(t, func(t *testing.T, m model) {
 				withLinks(t, nativePath, m, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+					// Calls to the keys of n3 fail at first, and then the other hosts take those
+					// keys.
 					f.links["n3"].fault.Store(fault)
 					if len(f.load(40*time.Second)) == 0 {
 						t.Fatal("no call failed")
 					}
 					f.wantNoFailures("40 s after one host lost the store", 5*time.Second)
 					if s := f.host("n3").Stats(); !s.Withdrawn || s.Draining || s.Active > 0 {
-						t.Errorf("the host without a store reports %+v", s)
+						t.Errorf("the host without a store reports %+v, want it withdrawn and empty, but not draining", s)
 					}
+
 					f.links["n3"].fault.Store(nil)
 					f.wantNoFailures("while the host returns", 30*time.Second)
 					if s := f.host("n3").Stats(); s.Withdrawn || s.Active == 0 {
@@ -187,6 +195,7 @@ func TestFlappingStoreLinkRarelyMovesKeys(t *testing.T) {
 }
 
 func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
+	// withdrawn runs test on two hosts, after n1 has lost the store and given up its keys.
 	withdrawn := func(t *testing.T, test func(*testing.T, *linkedFixture)) {
 		withLinks(t, nativePath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			f.links["n1"].fault.Store(refusing)
@@ -201,8 +210,10 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 		m, _ := f.Node("n1").Member("n1")
 		return m.Hosts("tally")
 	}
+
 	t.Run("the other host closes", func(t *testing.T) {
 		withdrawn(t, func(t *testing.T, f *linkedFixture) {
+			// As the last host, n1 returns, so that callers get the cause instead of ErrNoHost.
 			f.host("n2").Close()
 			elapse(5 * time.Second)
 			if _, err := f.callWithin(time.Second, "n1", "k", "inc", 0); !errors.Is(err, entity.ErrStore) {
@@ -210,6 +221,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 			}
 		})
 	})
+
 	t.Run("the fault moves to the other host", func(t *testing.T) {
 		withdrawn(t, func(t *testing.T, f *linkedFixture) {
 			f.links["n1"].fault.Store(nil)
@@ -218,6 +230,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 			f.wantNoFailures("after 30 s", time.Second)
 		})
 	})
+
 	t.Run("a resume does not announce it", func(t *testing.T) {
 		withdrawn(t, func(t *testing.T, f *linkedFixture) {
 			f.drain("n1")
@@ -226,6 +239,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 			}
 		})
 	})
+
 	t.Run("a repair does not undo a drain", func(t *testing.T) {
 		withdrawn(t, func(t *testing.T, f *linkedFixture) {
 			f.drain("n1")
@@ -239,6 +253,8 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 	})
 }
 
+// A copy has the ID of its original, as a restored backup does. The hosts must still tell the two
+// apart.
 func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		t.Run("a host starts on a copy", func(t *testing.T) {
@@ -250,6 +266,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 				}
 			})
 		})
+
 		t.Run("a running host is switched to a copy", func(t *testing.T) {
 			withLinks(t, adapterPath, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n2"].target.Store(f.copyOfStore())
@@ -265,6 +282,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 				}
 			})
 		})
+
 		t.Run("a lost database returns after its copy has taken over", func(t *testing.T) {
 			withLinks(t, adapterPath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].fault.Store(refusing)
@@ -272,10 +290,12 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 				f.start(f.member("n2"))
 				elapse(time.Minute)
 				f.wantNoFailures("on the copy", time.Second)
+
+				// The original is reachable again, but out of date, so n1 must stay withdrawn.
 				f.links["n1"].fault.Store(nil)
 				elapse(10 * time.Minute)
 				if s := f.host("n1").Stats(); !s.Withdrawn || !strings.Contains(s.StoreFault, "copy") {
-					t.Errorf("the host on the earlier database reports %+v", s)
+					t.Errorf("the host on the earlier database reports %+v, want it withdrawn because of a copy", s)
 				}
 				f.wantLines(0, "taking back")
 
@@ -314,6 +334,8 @@ func (s *laggingStore) Load(ctx context.Context, kind, key string) ([]byte, uint
 	return state, version, err
 }
 
+// A host that starts asks the others to read a mark that it has written. A peer that cannot read it
+// yet is no proof of another store.
 func TestCopyCheckLetsAHealthyHostStart(t *testing.T) {
 	start := func(f *linkedFixture, limit time.Duration) {
 		f.t.Helper()
@@ -325,6 +347,7 @@ func TestCopyCheckLetsAHealthyHostStart(t *testing.T) {
 			f.t.Error(err)
 		}
 	}
+
 	t.Run("the store of another host is silent", func(t *testing.T) {
 		eachModel(t, func(t *testing.T, m model) {
 			withLinks(t, nativePath, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
@@ -333,6 +356,7 @@ func TestCopyCheckLetsAHealthyHostStart(t *testing.T) {
 			})
 		})
 	})
+
 	t.Run("the reads of another host lag", func(t *testing.T) {
 		withLinks(t, nativePath, initModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			f.kind.Store = &laggingStore{Store: f.store, lag: 1500 * time.Millisecond, first: make(map[string]time.Time)}
@@ -453,6 +477,8 @@ func TestHostDrainsDuringAnOutage(t *testing.T) {
 func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 	for _, ahead := range []time.Duration{-12 * time.Minute, -45 * time.Second, 45 * time.Second} {
 		t.Run(ahead.String(), func(t *testing.T) {
+			// The first increment sets an alarm for the time due. Its handler records how late it
+			// runs.
 			var due time.Time
 			var late atomic.Int64
 			late.Store(-1)
@@ -468,11 +494,14 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 				return nil
 			})}}
 			withLinks(t, adapterPath, methodModel, 1, k, func(t *testing.T, f *linkedFixture) {
+				// The host measures the offset of the store's clock.
 				f.links["n1"].ahead.Store(int64(ahead))
 				elapse(2 * time.Minute)
 				if got := f.host("n1").Stats().StoreClockOffset; (got - ahead).Abs() > 10*time.Millisecond {
 					t.Errorf("got an offset of %v, want %v", got, ahead)
 				}
+
+				// By the host's clock, the alarm is punctual, and is never reported as late.
 				due = time.Now().Add(15 * time.Minute) // the entity is dormant by then
 				f.want("n1", "k", "inc", 1)
 				for range 16 * 60 / 5 {
@@ -484,6 +513,7 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 				if d := time.Duration(late.Load()); d < 0 || d > 2*time.Second {
 					t.Errorf("the alarm ran %v late; -1ns stands for never", d)
 				}
+
 				f.wantLines(1, "clocks", "differ")
 				if b, _ := f.store.Backlog(t.Context(), "$store"); b.LateAlarms > 0 {
 					t.Error("the measurement has left its alarm in the queue")

@@ -57,6 +57,8 @@ func TestOnlyAMajorityContinuesAfterASplit(t *testing.T) {
 		for _, tt := range []struct{ hosts, moved int }{{3, 1}, {8, 3}} {
 			t.Run(fmt.Sprint(tt.moved, " of ", tt.hosts), func(t *testing.T) {
 				withLinks(t, adapterPath, m, tt.hosts, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+					// A minority of the hosts is switched to a copy. Once that is noticed, all 30
+					// updates must reach the original.
 					other := f.copyOfStore()
 					for i := range tt.moved {
 						f.links[fmt.Sprint("n", i+1)].target.Store(other)
@@ -80,6 +82,7 @@ func TestOnlyAMajorityContinuesAfterASplit(t *testing.T) {
 	})
 }
 
+// The host n1 is on a copy, and is outvoted. It must write nothing even as the last host.
 func TestOutvotedHostDoesNotTakeOver(t *testing.T) {
 	withLinks(t, adapterPath, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		other := f.copyOfStore()
@@ -97,6 +100,8 @@ func TestOutvotedHostDoesNotTakeOver(t *testing.T) {
 	})
 }
 
+// One host uses the original and one a copy, so neither has a majority. Both refuse updates until
+// one has stopped; a partition is no proof of that.
 func TestTieStopsBothSides(t *testing.T) {
 	withLinks(t, adapterPath, methodModel, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		other := f.copyOfStore()
@@ -140,6 +145,9 @@ func TestReconnectionPromptsTheCheckForACopy(t *testing.T) {
 				f.kind.Store = l
 				f.start(f.member("n2"))
 				elapse(5 * time.Second)
+
+				// The link of n2 now leads to a copy. The periodic check would take a minute to
+				// notice.
 				l.target.Store(f.copyOfStore())
 				reconnect(f, l)
 				f.load(time.Millisecond)
@@ -197,6 +205,8 @@ func TestCopyStoreSealsItsSource(t *testing.T) {
 	})
 }
 
+// The source refuses the write that seals it. One refusal is retried. A lasting one still lets the
+// copy succeed, with CopyStats.Unsealed.
 func TestCopyStoreReportsASourceThatItCannotSeal(t *testing.T) {
 	for refusals, unsealed := range map[int]bool{1: false, 100: true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -49,6 +49,7 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 				long := func(*accountTx) error { runs.Add(1); elapse(10 * tt.latency); return nil }
 				b.onAlarm.Store(&long)
 
+				// Each key receives 3, pays 1 to "sum", and sets an alarm whose handler is slow.
 				const keys = 6
 				var callers sync.WaitGroup
 				for i := range keys {
@@ -69,6 +70,9 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 				if got["sum"] != keys || got["k0"] != 3-1+alarmCredit || runs.Load() != keys {
 					t.Errorf("got the balances %v after %d runs of alarms, want a sum of %d and as many runs", got, runs.Load(), keys)
 				}
+
+				// A host may report a store that is too slow for its probes, but must then name the
+				// setting.
 				for id, h := range b.hosts {
 					s := h.Stats()
 					explained := s.StoreFault == "" || !tt.healthy && strings.Contains(s.StoreFault, "Kind.StoreTimeout")
@@ -116,6 +120,8 @@ func TestCopyToASlowStore(t *testing.T) {
 	})
 }
 
+// Start tests whether a wrapped store can lease rows. Only a store that does not support leases may
+// make the host fall back to Claim; an outage must not.
 func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 	const always = 1000 // more failures than Start makes attempts
 	for _, tt := range []struct {
@@ -138,6 +144,7 @@ func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 					}
 					return nil
 				})
+
 				b.kind.Store = s
 				_, err := entity.Start(t.Context(), b.Add("n1"), b.kind)
 				if tt.wantStart && err != nil || !tt.wantStart && !errors.Is(err, entity.ErrStore) {

@@ -76,7 +76,8 @@ func TestMessageWaitsForAHostWithTheSameStore(t *testing.T) {
 			}
 			var runs atomic.Int64
 			wrong := startLedger(b, store, &runs)
-			if elapse(10 * time.Second); runs.Load() != 0 {
+			elapse(10 * time.Second)
+			if runs.Load() != 0 {
 				t.Error("a receiver without the store ran the handler")
 			}
 			if row := onlyPending(b); !strings.Contains(row.Error, cause) {
@@ -99,6 +100,8 @@ func TestRefusedSendIsNotAnAttemptOfItsHandler(t *testing.T) {
 		}),
 	}}
 	withBank(t, 1, storeMode, k, func(t *testing.T, b *bank) {
+		// The handler of a message sends to a ledger that uses another store. If that refusal
+		// counted as its one attempt, the message would be parked.
 		var runs atomic.Int64
 		wrong := startLedger(b, storetest.NewMemory(), &runs)
 		_, err := b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) {
@@ -112,9 +115,12 @@ func TestRefusedSendIsNotAnAttemptOfItsHandler(t *testing.T) {
 		if row := onlyPending(b); row.Parked || !strings.Contains(row.Error, otherStoreText) {
 			t.Errorf("got the row %+v, want one that waits with the cause", row)
 		}
+
+		// With the ledger on the right store, the message succeeds without an operator.
 		wrong.Close()
 		startLedger(b, b.store, &runs)
-		if elapse(time.Minute); runs.Load() != 1 {
+		elapse(time.Minute)
+		if runs.Load() != 1 {
 			t.Errorf("%d messages arrived after the repair, want 1", runs.Load())
 		}
 	})

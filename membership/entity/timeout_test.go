@@ -43,6 +43,8 @@ func (b *bank) lastDeliveryError() error {
 	return errors.New(q[0].Error)
 }
 
+// A job runs on n3 for longer than every default limit, but within Kind.Timeout. A graceful restart
+// of a host must neither kill nor repeat it.
 func TestLongHandlerRunsOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
@@ -61,6 +63,7 @@ func TestLongHandlerRunsOnce(t *testing.T) {
 			}()
 		},
 	}
+
 	restart := func(id string) func(*bank) {
 		return func(b *bank) {
 			if err := b.hosts[id].Drain(b.within(2 * job)); err != nil {
@@ -74,6 +77,7 @@ func TestLongHandlerRunsOnce(t *testing.T) {
 		"restart of the owner":  restart("n3"),
 		"restart of the sender": restart("n2"),
 	}
+
 	for what, start := range starts {
 		for during, event := range events {
 			t.Run(what+"/"+during, func(t *testing.T) {
@@ -86,6 +90,7 @@ func TestLongHandlerRunsOnce(t *testing.T) {
 					elapse(10 * time.Second)
 					event(b)
 					<-done
+
 					b.wantBalance(key, 1)
 					if killed := b.hosts["n3"].Stats().Killed; runs.Load() != 1 || killed != 0 {
 						t.Errorf("%d runs and %d kills, want 1 and 0", runs.Load(), killed)
@@ -147,6 +152,7 @@ func TestStoredMessageOutlivesItsSender(t *testing.T) {
 	})
 }
 
+// Each handler outlasts one time limit. The error must name the setting, and its value.
 func TestErrorNamesTheLimit(t *testing.T) {
 	t.Run("CallTimeout", func(t *testing.T) {
 		withBanks(t, 2, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank) {
@@ -156,6 +162,7 @@ func TestErrorNamesTheLimit(t *testing.T) {
 			}
 		})
 	})
+
 	t.Run("Timeout of a call", func(t *testing.T) {
 		withBanks(t, 2, limitedTo(slowAccounts(new(atomic.Int64)), 20*time.Second), func(t *testing.T, b *bank) {
 			for _, ctx := range []context.Context{t.Context(), b.within(time.Hour)} {
@@ -164,6 +171,7 @@ func TestErrorNamesTheLimit(t *testing.T) {
 			}
 		})
 	})
+
 	t.Run("Timeout of a message", func(t *testing.T) {
 		withBanks(t, 1, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank) {
 			b.change("a", func(tx *accountTx) { slowDeposit.Send(tx, "b", time.Hour) })
@@ -171,6 +179,7 @@ func TestErrorNamesTheLimit(t *testing.T) {
 			wantText(t, b.lastDeliveryError(), "Kind.Timeout of 1m0s")
 		})
 	})
+
 	t.Run("Init", func(t *testing.T) {
 		withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 			_, err := f.call("n1", f.keysOf("n2", 1)[0], "sleep", 6000)

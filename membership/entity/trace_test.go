@@ -11,6 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// A traced call on n1 sends a message to n2. A trace that cannot be sent is dropped, and the
+// message still arrives.
 func TestMessageCarriesItsSendersTrace(t *testing.T) {
 	traced := entity.Method[struct{}, struct{}]{Kind: "account", Name: "traced"}
 	var got atomic.Pointer[map[string]string]
@@ -20,6 +22,7 @@ func TestMessageCarriesItsSendersTrace(t *testing.T) {
 			return struct{}{}, nil
 		}),
 	}}
+
 	withBanks(t, 2, k, func(t *testing.T, b *bank) {
 		b.scripts.Store(script("send"), func(_ context.Context, tx *accountTx) ([]byte, error) {
 			traced.Send(tx, b.keyOf("n2"), struct{}{})

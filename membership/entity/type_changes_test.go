@@ -63,6 +63,8 @@ func TestRollbackKeepsAPointerToFalse(t *testing.T) {
 			current = next
 		}
 
+		// The newest release saves a pointer to false in three ways. Unlike nil, that is a value to
+		// keep.
 		optedOut := newUser{Marketing: new(false)}
 		edit("called", optedOut, nil)
 		edit("unset", newUser{Visits: 1}, nil)
@@ -74,6 +76,7 @@ func TestRollbackKeepsAPointerToFalse(t *testing.T) {
 		}
 		keys := []string{"called", "set", "imported"}
 
+		// A release without the field refuses each state and request that has it.
 		replaceBy(hostUsers(b, "n2", b.kind.Store, func(state *oldUser, _ oldUser) { state.Visits++ }))
 		edit("unset", newUser{}, nil)
 		edit("unset", optedOut, transport.ErrBadRequest)
@@ -81,12 +84,13 @@ func TestRollbackKeepsAPointerToFalse(t *testing.T) {
 			edit(key, newUser{}, entity.ErrBadState)
 		}
 
+		// A release with UnknownFields updates those states, and keeps the field.
 		replaceBy(hostUsers(b, "n3", b.kind.Store, func(state *openUser, _ openUser) { state.Visits++ }))
 		for _, key := range keys {
 			edit(key, newUser{}, nil)
 			elapse(3 * time.Minute) // the entity becomes dormant
 			if user := edit(key, newUser{}, nil); user.Visits != 2 || user.Marketing == nil {
-				t.Errorf("with UnknownFields, %s became %+v", key, user)
+				t.Errorf("with UnknownFields, %s became %+v, want 2 visits and a value of Marketing", key, user)
 			}
 		}
 	})
@@ -99,6 +103,7 @@ func TestUndeliverableMessagesAreCountedUntilTheyArrive(t *testing.T) {
 		"memory": nil, "leases": storetest.NewMemory(), "claims": struct{ entity.TxStore }{storetest.NewMemory()},
 	} {
 		t.Run(name, func(t *testing.T) {
+			// With memoryMode the fixture adds no store, so the hosts use that of the case.
 			withBank(t, 1, memoryMode, entity.Kind[account]{Store: store}, func(t *testing.T, b *bank) {
 				users := hostUsers(b, "n1", store, func(*renamedUser, renamedUser) {})
 				wantCount := func(when string, want int) {
@@ -107,6 +112,9 @@ func TestUndeliverableMessagesAreCountedUntilTheyArrive(t *testing.T) {
 						t.Fatalf("%s: got %d undeliverable messages, want %d", when, got, want)
 					}
 				}
+
+				// Two messages cannot reach a handler: one has an unknown field, and one an unknown
+				// method.
 				_, err := b.run("sender", func(_ context.Context, tx *accountTx) ([]byte, error) {
 					editUser.Send(tx, "ada", newUser{Visits: 7})
 					entity.Method[int, int]{Kind: "account", Name: "retired"}.Send(tx, "gone", 1)
@@ -121,6 +129,7 @@ func TestUndeliverableMessagesAreCountedUntilTheyArrive(t *testing.T) {
 					wantCount("before the repair", 2)
 				}
 
+				// A release that knows the field receives the first.
 				users.Close()
 				users = hostUsers(b, "n1", store, func(state *eitherUser, req eitherUser) { state.Visits += req.Visits + req.Logins })
 				elapse(5 * time.Minute)
@@ -128,6 +137,8 @@ func TestUndeliverableMessagesAreCountedUntilTheyArrive(t *testing.T) {
 				if user, err := editUser.Call(t.Context(), b.Node("n1"), "ada", newUser{}); user.Visits != 7 {
 					t.Errorf("got %+v, %v, want the 7 visits of the message", user, err)
 				}
+
+				// An operator drops the second.
 				if name == "claims" { // that store cannot drop a message
 					return
 				}

@@ -33,12 +33,16 @@ func (f *fixture) framesOf(call func()) int {
 func TestCallToADormantKeyTakesOneRoundTrip(t *testing.T) {
 	const limit = 2
 	withVariants(t, methodVariants, 2, entity.Kind[tally]{MaxActive: limit, Idle: time.Minute}, func(t *testing.T, f *fixture) {
+		// The host owns more keys than it may keep active. The last needs escaping in a server's
+		// name.
 		keys := f.keysOf("n2", limit+1)
 		for i := 0; len(keys) < limit+2; i++ {
 			if key := "50%40@\u00e9/" + strconv.Itoa(i); f.Node("n2").Owner(key) == "n2" {
 				keys = append(keys, key)
 			}
 		}
+
+		// One round trip is two frames: the request and its reply.
 		wantOneTrip := func(key, event string, want int) {
 			t.Helper()
 			if frames := f.framesOf(func() { f.want("n1", key, event, want) }); frames != 2 {
@@ -48,11 +52,14 @@ func TestCallToADormantKeyTakesOneRoundTrip(t *testing.T) {
 				t.Errorf("%d entities are active, want at most %d", active, limit)
 			}
 		}
+
 		for round := range 2 { // most calls evict another entity
 			for _, key := range keys {
 				wantOneTrip(key, "inc", round+1)
 			}
 		}
+
+		// The same holds for a key that has become dormant by idling.
 		elapse(2 * time.Minute)
 		if active := f.host("n2").Stats().Active; active > 0 {
 			t.Fatalf("%d entities are still active", active)
@@ -139,6 +146,8 @@ func TestObserverCannotWakeOrProbeAKey(t *testing.T) {
 			if _, err := observer.Connect(t.Context(), f.Node("n1").Addr()); err != nil {
 				t.Fatal(err)
 			}
+
+			// Both keys give the same error, and the dormant one stays dormant.
 			for _, key := range []string{"active", "dormant"} {
 				_, err := genserver.Call[[]byte](t.Context(), observer, "$tally/"+key+"@n1", "$v/read", nil)
 				if !errors.Is(err, transport.ErrDenied) {
