@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -196,19 +197,85 @@ func (s swapRenamer) Swap(ctx context.Context, kind, key string, old uint64, sta
 	return s.Memory.Swap(ctx, "tenant-"+kind, key, old, state)
 }
 
+// A swapCipher encrypts the states only in the methods of entity.Store.
+type swapCipher struct{ entity.TxStore }
+
+func (s swapCipher) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
+	state, version, err := s.TxStore.Load(ctx, kind, key)
+	return invertBits(state), version, err
+}
+
+func (s swapCipher) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	return s.TxStore.Swap(ctx, kind, key, old, invertBits(state))
+}
+
+// A commitCipher encrypts the states only in Fetch and Commit.
+type commitCipher struct{ entity.TxStore }
+
+func (s commitCipher) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	r, err := s.TxStore.Fetch(ctx, kind, key)
+	r.State = invertBits(r.State)
+	return r, err
+}
+
+func (s commitCipher) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	c.State = invertBits(c.State)
+	return s.TxStore.Commit(ctx, c)
+}
+
+func invertBits(data []byte) (inverted []byte) {
+	for _, b := range data {
+		inverted = append(inverted, ^b)
+	}
+	return inverted
+}
+
 func TestGetReadsAWrapperAsItsHostsDo(t *testing.T) {
-	s := swapRenamer{storetest.NewMemory()}
-	putState(t, s.Memory, "tally", "k", tally{N: 7})
-	withFixture(t, 1, entity.Kind[tally]{Store: s}, func(t *testing.T, f *fixture) {
-		web := f.member("web")
-		f.WaitAgree()
-		f.want("n1", "k", "inc", 1)
-		f.wantGet(f.Node("n1"), nil, "k", 1)
-		f.wantGet(web, s, "k", 1)
-		if got, err := f.kind.Get(t.Context(), nil, "k"); got.N != 1 || err != nil {
-			t.Errorf("without a node, got %d, %v, want 1", got.N, err)
-		}
-	})
+	// Another tenant has the same keys, where a wrapper's inherited method would find them.
+	shared := func() *storetest.Memory {
+		s := storetest.NewMemory()
+		putState(t, s, "tally", "k", tally{N: 7})
+		putState(t, s, "tally", "missing", tally{N: 7})
+		return s
+	}
+	for _, tt := range []struct {
+		name  string
+		model model
+		store entity.Store
+	}{
+		{"Load renames", initModel, swapRenamer{shared()}},
+		{"Load decrypts", initModel, swapCipher{storetest.NewMemory()}},
+		{"Fetch renames", methodModel, keyPrefixer{shared()}},
+		{"Fetch decrypts", methodModel, commitCipher{storetest.NewMemory()}},
+		{"the hosts bypass Load", methodModel, swapRenamer{storetest.NewMemory()}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withCluster(t, clustertest.Config{}, tt.model, 1, entity.Kind[tally]{Store: tt.store}, func(t *testing.T, f *fixture) {
+				web := f.member("web")
+				f.WaitAgree()
+				f.want("n1", "k", "inc", 1)
+
+				for key, want := range map[string]int{"k": 1, "missing": 0} {
+					f.wantGet(f.Node("n1"), nil, key, want)
+					f.wantGet(web, tt.store, key, want)
+					f.wantGet(nil, tt.store, key, want)
+					if got, err := f.kind.Get(t.Context(), nil, key); got.N != want || err != nil {
+						t.Errorf("with the hosts' Kind, Get of key %q = %d, %v, want %d", key, got.N, err, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The import of an idle state from memory leaves such a record.
+func TestGetDecryptsARecordWithoutMetadata(t *testing.T) {
+	s := commitCipher{storetest.NewMemory()}
+	testenv.Must(s.Commit(t.Context(), entity.Commit{Kind: "tally", Key: "k", State: testenv.Must(wire.Marshal(tally{N: 1}))}))
+	k := entity.Kind[tally]{Name: "tally", Store: s}
+	if got, err := k.Get(t.Context(), nil, "k"); got.N != 1 || err != nil {
+		t.Errorf("got %d, %v, want 1", got.N, err)
+	}
 }
 
 func TestGetUpgrades(t *testing.T) {

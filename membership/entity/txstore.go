@@ -44,7 +44,8 @@ type TxStore interface {
 }
 
 // A VersionFetcher is a [TxStore] that can read the version of a key without its state. A host needs no
-// more to answer a [View] of an active key. The stores of this module implement it.
+// more to answer a [View] of an active key, and a replica calls it once a second for each watched key.
+// The stores of this module implement it.
 //
 // Hosts ignore the method on a type that embeds a VersionFetcher, because it would bypass that type's
 // own Fetch. A wrapper that wants it called must keep its store in a named field.

@@ -197,3 +197,58 @@ func TestIdleWatchesOfASeparatedReplicaOnlyCheckVersions(t *testing.T) {
 		}
 	})
 }
+
+// Reloading the state would reset its unsaved fields.
+func TestVersionCheckIgnoresTheEntitysOwnCommits(t *testing.T) {
+	type counter struct {
+		Saved   int
+		Unsaved int `cbor:"-"`
+	}
+	increment := entity.Method[struct{}, int]{Kind: "counter", Name: "increment"}
+	read := entity.View[struct{}, int]{Kind: "counter", Name: "read"}
+	handlers := []entity.Handler[counter]{
+		entity.Handle(increment, func(_ context.Context, tx *entity.Tx[counter], _ struct{}) (int, error) {
+			tx.State.Saved++
+			tx.State.Unsaved++
+			return 0, nil
+		}),
+		entity.HandleView(read, func(_ context.Context, c *counter, _ struct{}) (int, error) { return c.Unsaved, nil }),
+	}
+	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		ctx, node := t.Context(), b.Node("n1")
+		node.ReportRegistry(nil, nil)
+		testenv.Must(entity.Start(ctx, node, entity.Kind[counter]{Name: "counter", Store: b.store, Handlers: handlers}))
+		latest := b.follow(ctx, read, "k")
+		elapse(time.Second / 2)
+
+		// The next check reads the version between two commits.
+		var checked atomic.Bool
+		b.store.around(func(_ context.Context, op storeOp, run func() error) error {
+			if op.name != opFetch || op.key != "k" || checked.Swap(true) {
+				return run()
+			}
+			testenv.Must(increment.Call(ctx, node, "k", struct{}{}))
+			err := run()
+			testenv.Must(increment.Call(ctx, node, "k", struct{}{}))
+			return err
+		})
+		elapse(3 * time.Second)
+		if got := latest.Load(); got != 2 {
+			t.Errorf("the unsaved count is %d, want 2", got)
+		}
+	})
+}
+
+// An outage must not pass for a long job.
+func TestWatchOfAKindWithLongJobsEndsWithoutItsStore(t *testing.T) {
+	withBank(t, 1, storeMode, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
+		began := time.Now()
+		var last error
+		for _, last = range balance.Watch(b.within(10*time.Minute), b.Node("n1"), "k", struct{}{}) {
+			b.store.around(func(context.Context, storeOp, func() error) error { return errCut })
+		}
+		if took := time.Since(began); took > 2*time.Minute || !errors.Is(last, entity.ErrStore) {
+			t.Errorf("the watch ended after %v with %v, want ErrStore within 2 minutes", took, last)
+		}
+	})
+}
