@@ -250,7 +250,20 @@ func recordGet[S any](ctx context.Context, w *workload, node *membership.Cluster
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	id := w.history.begin(key, opRead)
-	state, err := entity.Kind[S]{Name: kindName}.Get(ctx, node, key)
+
+	// A node reads the store of its host, or else k.Store, or else asks the owner.
+	k := entity.Kind[S]{Name: kindName, Store: w.store}
+	if !w.methods {
+		k.Store = struct{ entity.Store }{w.store} // its other methods may not work
+	}
+	switch id % 4 {
+	case 0:
+		node = nil
+	case 1, 2:
+		k.Store = nil
+	}
+
+	state, err := k.Get(ctx, node, key)
 	o, name := answered, "answered-"+opGet
 	if err != nil {
 		o, name = noEffect, "not-executed"
