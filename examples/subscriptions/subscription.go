@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -85,7 +84,7 @@ func handleAddSeat(_ context.Context, tx *entity.Tx[Subscription], _ none) (int,
 		return 0, errNoSubscription
 	}
 	tx.State.Seats++
-	bill(tx, fmt.Sprint("seat ", tx.State.Seats), seatPrice)
+	bill(tx, "seat "+tx.ID(), seatPrice)
 	return tx.State.Seats, nil
 }
 
@@ -98,7 +97,7 @@ func handleSetCard(_ context.Context, tx *entity.Tx[Subscription], card string) 
 	s.Card = card
 	if s.Overdue > 0 {
 		s.Retries++
-		bill(tx, fmt.Sprint("retry ", s.Retries), s.Overdue)
+		bill(tx, "retry "+tx.ID(), s.Overdue)
 		s.Overdue = 0
 	}
 	return none{}, nil
@@ -124,6 +123,10 @@ func handleSettle(_ context.Context, tx *entity.Tx[Subscription], o Outcome) (no
 }
 
 // bill starts a payment. Each has a key of its own, so a slow one delays no other.
+//
+// The name becomes the idempotency key, so it must not come from a counter: a restore takes the
+// counter back, and the provider would ignore a new purchase. A request that is repeated with its
+// request ID keeps its tx.ID, also after a restore.
 func bill(tx *entity.Tx[Subscription], name string, dollars int) {
 	tx.State.Charging += dollars
 	charge.Send(tx, tx.ID(), Invoice{Name: name, Customer: tx.Key(), Card: tx.State.Card, Dollars: dollars})

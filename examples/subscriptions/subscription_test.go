@@ -45,6 +45,29 @@ func TestEachPeriodIsChargedOnceWithinTheRate(t *testing.T) {
 	}
 }
 
+func TestOnlyANewRequestIsChargedAfterARestore(t *testing.T) {
+	for _, path := range []string{"/add-seat", "/set-card"} {
+		p := newProvider(100)
+		for _, tt := range []struct {
+			request string
+			charges int
+		}{{"first", 1}, {"first", 1}, {"second", 2}} {
+			// Each request finds the same backup in a new store, but the provider remembers its keys.
+			synctest.Test(t, func(t *testing.T) {
+				kind := subscriptions(time.Hour)
+				env := entitytest.Start(t, kind, payments(p))
+				entitytest.Seed(env, kind, "a", Subscription{Seats: 1, Overdue: seatPrice, RenewAt: time.Now().Add(time.Hour)})
+				r := httptest.NewRequest("POST", path+"?email=a&card=valid&request="+tt.request, nil)
+				routes(env.Node(), nil).ServeHTTP(httptest.NewRecorder(), r)
+				env.RunUntilIdle()
+			})
+			if got := len(p.outcomes); got != tt.charges {
+				t.Errorf("%s: got %d charges after the request %q, want %d", path, got, tt.request, tt.charges)
+			}
+		}
+	}
+}
+
 func TestRequestsEndInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// The kind has no host, so every call waits.
