@@ -31,7 +31,7 @@ drain refuses to take the last host of a kind, even if several drains run at onc
 host first. --allow-last-host overrides that, unless the host has states in memory. Calls to the
 kind then fail until a host resumes or starts.
 
-A node of an older release cannot be told to drain: stop it in the way that makes its program
+A node of an older release does not support drain: stop it in the way that makes its program
 drain, usually with SIGTERM, and then remove it.`,
 		Example: "  clusterluck drain ams-2\n  clusterluck drain ams-2 --undo",
 		Args:    cobra.ExactArgs(1),
