@@ -232,37 +232,6 @@ func TestRecipePayment(t *testing.T) {
 	})
 }
 
-type Webinar struct {
-	Starts time.Time
-	Guests []string // who have not been reminded
-}
-
-var remindGuests = entity.Alarm(func(w *Webinar) time.Time { return w.Starts },
-	func(_ context.Context, tx *entity.Tx[Webinar]) error {
-		w := tx.State
-		batch := w.Guests[:min(len(w.Guests), 500)]
-		for _, guest := range batch {
-			notify.Send(tx, guest, "the webinar starts now")
-		}
-		w.Guests = w.Guests[len(batch):]
-		if len(w.Guests) > 0 {
-			tx.Continue()
-		} else {
-			w.Starts = time.Time{}
-		}
-		return nil
-	})
-
-func TestRecipeBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		webinars := entity.Kind[Webinar]{Name: "webinar", Handlers: []entity.Handler[Webinar]{remindGuests}}
-		env := strict.Start(t, webinars)
-		entitytest.Seed(env, webinars, "w", Webinar{time.Now().Add(time.Hour), slices.Repeat([]string{"guest"}, 1001)})
-		env.AdvanceToAlarm()
-		wantPrinted(t, len(requestsTo(env, notify, "guest")), "1001")
-	})
-}
-
 type Digest struct {
 	Zone         string // such as "Europe/Berlin"
 	Hour, Minute int

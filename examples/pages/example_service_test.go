@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/observe"
@@ -41,12 +43,25 @@ var accounts = entity.Kind[Account]{Name: "account", Handlers: []entity.Handler[
 	}),
 }}
 
-func accountRoutes(node *membership.Cluster) http.Handler {
+func accountRoutes(stopping context.Context, node *membership.Cluster) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
 		if _, err := openAccount.Call(r.Context(), node, r.PathValue("name"), "pro"); err != nil {
 			log.Printf("request failed: %q", err)
 			http.Error(w, "try again later", http.StatusServiceUnavailable)
+		}
+	})
+	mux.HandleFunc("GET /accounts/{name}/plan", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		release := context.AfterFunc(stopping, cancel)
+		defer release()
+		for plan, err := range readPlan.Watch(ctx, node, r.PathValue("name"), struct{}{}) {
+			if err != nil {
+				return
+			}
+			fmt.Fprintf(w, "data: %q\n\n", plan)
+			http.NewResponseController(w).Flush()
 		}
 	})
 	return mux
@@ -63,7 +78,7 @@ func runWeb(ctx context.Context, store *service.Store, listener net.Listener, to
 	}
 
 	mux := http.NewServeMux()
-	mux.Handle("/", accountRoutes(app.Node()))
+	mux.Handle("/", accountRoutes(ctx, app.Node()))
 	mux.Handle("/cluster/", app) // the probes, the metrics and the live page
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	failed := make(chan error, 1)
@@ -74,7 +89,9 @@ func runWeb(ctx context.Context, store *service.Store, listener net.Listener, to
 	case <-ctx.Done():
 		stopCtx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		err = server.Shutdown(stopCtx)
+		if server.Shutdown(stopCtx) != nil {
+			err = server.Close() // ends the remaining requests
+		}
 	}
 	return errors.Join(err, app.Close())
 }
@@ -119,6 +136,74 @@ func TestWebProcessSendsJobsToWorker(t *testing.T) {
 			wantResponse(t, http.MethodGet, url+"/cluster/metrics", http.StatusOK, "the-token-of-a-test")
 		})
 	}
+}
+
+func TestWebProcessStopsWithAnOpenStream(t *testing.T) {
+	t.Setenv("CLUSTERLUCK_PORT", "0")
+	store, listener := fileStore(t, filepath.Join(t.TempDir(), "app.db")), listen(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	runUntilCleanup(t, func(context.Context) error { return runWeb(ctx, store, listener, "") })
+	client := http.Client{Timeout: time.Minute}
+	resp, err := client.Get("http://" + listener.Addr().String() + "/accounts/ada/plan")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+
+	stop()
+	// The read fails if the server has to close the connection.
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.HasPrefix(string(body), "data: ") {
+		t.Errorf("got %q, %v; want an event and a clean end", body, err)
+	}
+}
+
+type Report struct{ Done int }
+
+var progress = entity.View[struct{}, Report]{Kind: "report", Name: "progress"}
+
+func showProgress(ctx context.Context, node *membership.Cluster, db entity.Store, key string, show func(Report)) error {
+	report, err := entity.Kind[Report]{Name: "report", Store: db}.Get(ctx, node, key)
+	if err != nil {
+		return err
+	}
+	show(report)
+	for report, err := range progress.Watch(ctx, node, key, struct{}{}) {
+		if err != nil {
+			return err
+		}
+		show(report)
+	}
+	return nil
+}
+
+func TestProgressShowsWhileAJobRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		step := entity.Method[time.Duration, struct{}]{Kind: "report", Name: "step"}
+		env := entitytest.Start(t, entity.Kind[Report]{Name: "report", Timeout: time.Hour, Handlers: []entity.Handler[Report]{
+			entity.Handle(step, func(_ context.Context, tx *entity.Tx[Report], d time.Duration) (struct{}, error) {
+				time.Sleep(d)
+				tx.State.Done++
+				return struct{}{}, nil
+			}),
+			entity.HandleView(progress, func(_ context.Context, r *Report, _ struct{}) (Report, error) { return *r, nil }),
+		}})
+		entitytest.Call(env, step, "sales", 0)
+		go step.Call(t.Context(), env.Node(), "sales", 5*time.Minute)
+		time.Sleep(time.Second)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+		defer cancel()
+		begin := time.Now()
+		var shown []string
+		err := showProgress(ctx, env.Node(), env.Store(), "sales", func(r Report) {
+			shown = append(shown, fmt.Sprint(r.Done, " after ", time.Since(begin).Round(time.Minute)))
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the page ended with %v, want its deadline", err)
+		}
+		wantPrinted(t, shown, "[1 after 0s 2 after 5m0s]")
+	})
 }
 
 // startReplica is shown in docs/how-to/test-with-a-database.md.

@@ -36,7 +36,10 @@ func main() {
 		stop()
 	}()
 	<-ctx.Done()
-	server.Shutdown(context.Background())
+	stopCtx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	server.Shutdown(stopCtx)
+	server.Close() // ends any stream that is still open
 }
 
 // newStore returns the store in the PostgreSQL database at url, or in the SQLite file
