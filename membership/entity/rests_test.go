@@ -19,7 +19,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
 		b.scripts.Store(script("slow"), func(context.Context, *accountTx) ([]byte, error) {
-			time.Sleep(slowWork)
+			elapse(slowWork)
 			return nil, nil
 		})
 
@@ -27,7 +27,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 		b.onDeposit.Store(j.hook(shortJob, nil))
 		b.enqueueEach(2, "k")
 		for len(j.all()) == 0 {
-			time.Sleep(10 * time.Millisecond)
+			elapse(10 * time.Millisecond)
 		}
 		b.onDeposit.Store(j.hook(longJob, nil))
 
@@ -36,7 +36,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 		for _, node := range b.Nodes() {
 			ctx := b.within(longJob / 2)
 			go func() { failures <- b.update(ctx, node, "k") }()
-			time.Sleep(50 * time.Millisecond)
+			elapse(50 * time.Millisecond)
 			go runScript.Call(ctx, node, "k", "slow")
 		}
 		for range b.Nodes() {
@@ -45,7 +45,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 			}
 		}
 
-		time.Sleep(2 * longJob)
+		elapse(2 * longJob)
 		j.wantFirstAttempts(t, 2)
 	})
 }
