@@ -343,6 +343,8 @@ func (s *schedule) wasExpelled(o *observer) (was bool) {
 
 // operate takes the steps that the manual leaves to an operator.
 func (s *schedule) operate(seed *observer) {
+	s.restartStoppedRing(seed)
+
 	// Only an explicit meeting joins two rings if one has removed a member of the other.
 	separate := func(o *observer) bool {
 		return !o.Ring().Equal(seed.Ring()) && s.wasExpelled(o) && len(events(o.Cluster, membership.Foreign)) > 0
@@ -361,6 +363,29 @@ func (s *schedule) operate(seed *observer) {
 	if !slices.ContainsFunc(s.running(), func(o *observer) bool { return !o.config.Client && !o.Out() }) {
 		s.note("no member is left, so the seed founds a ring")
 		s.ok("update", seed.Update(s.Context(), membership.Node{ID: seed.ID(), Addr: seed.Addr()}))
+		elapse(settlesIn)
+	}
+}
+
+// restartStoppedRing restarts the members that have removed the seed, if all of them have stopped. Nobody else can
+// tell the seed, which has restored an older ring, and a client that saw the removal rightly refuses to follow it.
+func (s *schedule) restartStoppedRing(seed *observer) {
+	if !s.disks || !s.wasExpelled(seed) {
+		return
+	}
+	for _, o := range s.running() {
+		if !o.config.Client || o.CheckRouting() == nil {
+			continue
+		}
+		members := strings.Fields(ids(o.Cluster))
+		if slices.ContainsFunc(members, func(id string) bool { return s.latest[id].runs() }) {
+			continue
+		}
+
+		s.note("the client's whole ring %v has stopped, and restarts", members)
+		for _, id := range members {
+			s.Restart(id)
+		}
 		elapse(settlesIn)
 	}
 }
