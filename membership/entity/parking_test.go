@@ -457,12 +457,31 @@ func TestOutageOfTheStoreMakesNoSuspects(t *testing.T) {
 		var j journal
 		b.onDeposit.Store(j.hook(5*time.Second, nil))
 		b.spread(count)
-		elapse(3 * time.Second)
+		elapse(3 * time.Second) // the handlers are running
+
+		// A suspect is delivered too, so only its row shows that a crash was counted against it.
+		var suspected atomic.Bool
+		b.store.around(func(ctx context.Context, op storeOp, run func() error) error {
+			if err := run(); err != nil || op.name != opChange {
+				return err
+			}
+			rows, err := store.TableOf(b.store.Memory).List(ctx, "account", count)
+			if slices.ContainsFunc(rows, func(r store.Row) bool { return r.Crashes > 0 }) {
+				suspected.Store(true)
+			}
+			return err
+		})
+
+		// All writes fail for 30 seconds, and the hosts then have as long to recover.
 		for _, cut := range []bool{true, false} {
 			for _, link := range c.links {
 				link.Load().cut.Store(cut)
 			}
 			elapse(30 * time.Second)
+		}
+
+		if suspected.Load() {
+			t.Error("the outage counted as a crash against a row")
 		}
 		for i := range count {
 			b.wantBalance("k"+strconv.Itoa(i), 1)
