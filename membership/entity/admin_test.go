@@ -247,6 +247,8 @@ func TestAdminDropsMessagesToAKindWithoutHost(t *testing.T) {
 			return nil, nil
 		})
 		runScript.Call(t.Context(), b.Node("n1"), b.keyOf("n3"), "send")
+
+		// n3 is not the last host, so the messages do not delay its drain.
 		if err := b.hosts["n3"].Drain(b.within(5 * time.Second)); err != nil || b.hosts["n3"].Stats().Settling {
 			t.Errorf("Drain = %v, with %+v", err, b.hosts["n3"].Stats())
 		}

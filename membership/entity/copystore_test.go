@@ -95,6 +95,7 @@ func TestCopiedServiceContinues(t *testing.T) {
 
 func TestInterruptedCopyIsRefusedAndRepeatable(t *testing.T) {
 	withBank(t, 0, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		// The accounts take two pages, and so do their alarms. The last of the four writes fails.
 		from, to, writes := filledStore(t, 2500), storetest.NewMemory(), 0
 		failing := beforeBulkWrites(to, func(entity.Rows) error {
 			if writes++; writes == 4 {
@@ -120,6 +121,7 @@ func TestInterruptedCopyIsRefusedAndRepeatable(t *testing.T) {
 		}
 
 		// The service has run on the source meanwhile, so rows of the first attempt are stale.
+		// Each commit writes an empty CBOR map, and SetAlarm without a time deletes the alarm.
 		for i := range 2500 {
 			commitTo(t, from, entity.Commit{Key: strconv.Itoa(i), State: []byte{0xa0}, SetAlarm: true})
 		}

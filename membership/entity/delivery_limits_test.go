@@ -205,16 +205,23 @@ func TestMaxRateHoldsForTheCluster(t *testing.T) {
 	const rate, count = 20, 600
 	withBanks(t, 3, entity.Kind[account]{MaxRate: rate}, func(t *testing.T, b *bank) {
 		var j journal
-		b.onDeposit.Store(j.hook(300*time.Millisecond, nil))
+		const handlerTime = 300 * time.Millisecond
+		b.onDeposit.Store(j.hook(handlerTime, nil))
 		b.fanOut("k", count)
 		elapse(10 * time.Second)
 		b.drain("n2")
 		b.restart("n2", b.kind.Store)
-		j.await(t, count, count/rate*time.Second*12/10-11*time.Second)
+
+		const (
+			ideal = count / rate * time.Second
+			slack = ideal / 5
+			spent = 11 * time.Second // the wait above, and a second in restart
+		)
+		j.await(t, count, ideal+slack-spent)
 		elapse(10 * time.Second)
 
 		j.wantFirstAttempts(t, count)
-		// Each host rounds up, and one that starts has a turn at once.
+		// Each of the three hosts rounds up, and the restarted one has a turn at once: 4 extra runs.
 		if most := j.mostWithin(5 * time.Second); most > 5*rate+4 {
 			t.Errorf("%d handlers began in 5s, want at most %d", most, 5*rate+4)
 		}

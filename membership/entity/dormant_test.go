@@ -71,6 +71,7 @@ func (b *dormantBank) awaitDormancy() {
 	b.runs.Store(0)
 }
 
+// wantCounts checks the reads of the store and the runs of deposit since awaitDormancy.
 func (b *dormantBank) wantCounts(reads, runs int64) {
 	b.t.Helper()
 	if gotReads, gotRuns := b.reads.Load(), b.runs.Load(); gotReads != reads || gotRuns != runs {
@@ -98,10 +99,10 @@ func (b *dormantBank) overwrite(a *account) {
 
 func TestCallToADormantKeyOnlyWrites(t *testing.T) {
 	withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
-		for want := 6; want < 9; want++ {
+		for want := 6; want < 9; want++ { // the balance starts at 5
 			before := b.store.commits.Load()
 			b.deposit("key", 1, want)
-			b.wantCounts(0, 1)
+			b.wantCounts(0, 1) // no read, one run
 			if n := b.store.commits.Load() - before; n != 1 {
 				t.Errorf("got %d commits, want 1", n)
 			}

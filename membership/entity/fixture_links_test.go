@@ -256,11 +256,13 @@ func (f *linkedFixture) copyOfStore() *storetest.Memory {
 	return c
 }
 
-// load increments 12 keys from n1 once a second for d, and returns the errors.
+const loadKeys = 12
+
+// load increments loadKeys keys from n1 once a second for d, and returns the errors.
 func (f *linkedFixture) load(d time.Duration) (failures []error) {
 	var mu sync.Mutex
 	var callers sync.WaitGroup
-	for i := range 12 {
+	for i := range loadKeys {
 		callers.Go(func() {
 			for end := time.Now().Add(d); time.Now().Before(end); elapse(time.Second) {
 				if _, err := f.callWithin(2*time.Second, "n1", fmt.Sprint("k", i), "inc", 0); err != nil {

@@ -24,6 +24,9 @@ func (s *schedule) newCaller(node *membership.Cluster) caller {
 	return caller{node, entity.NewClient(s.t.Context(), node, s.kind.Name)}
 }
 
+// byMethod is the byInit argument of a call to a Method, rather than to an event of Kind.Init.
+const byMethod = false
+
 func (c caller) add(ctx context.Context, key string, r scheduleRequest, byInit bool) (scheduleCounter, error) {
 	if byInit {
 		return entity.Call[scheduleCounter](ctx, c.client, key, "add", r)
@@ -110,7 +113,7 @@ func (s *schedule) add(c caller, key string, r scheduleRequest, byInit bool) sch
 // sendLastMessages sends messages once the cluster is quiet, when no mode may lose any.
 func (s *schedule) sendLastMessages(c caller) {
 	for i := 0; i < 4 && s.model != initModel; i++ {
-		s.add(c, fmt.Sprint("k", i), scheduleRequest{To: fmt.Sprint("k", 2*i), Alarm: time.Second}, false)
+		s.add(c, fmt.Sprint("k", i), scheduleRequest{To: fmt.Sprint("k", 2*i), Alarm: time.Second}, byMethod)
 	}
 }
 
@@ -173,7 +176,7 @@ func (s *schedule) createAndDelete(c caller, key string, r *rand.Rand) bool {
 		request scheduleRequest
 	}{{addToCounter, create}, {deleteCounter, remove}} {
 		got, err := step.method.Call(ctx, c.node, key, step.request)
-		outcome := s.outcomeOf(ctx, g, key, step.request, false, err)
+		outcome := s.outcomeOf(ctx, g, key, step.request, byMethod, err)
 		s.expect(step.request.message(), expectation{key: heir, outcome: outcome, message: true})
 		if outcome != committed {
 			return false

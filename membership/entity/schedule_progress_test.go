@@ -101,7 +101,7 @@ func (s *schedule) callOnce(c caller, m entity.Method[scheduleRequest, scheduleC
 	defer cancel()
 	g := s.guarantees()
 	_, err := m.Call(ctx, c.node, key, r)
-	return s.outcomeOf(ctx, g, key, r, false, err)
+	return s.outcomeOf(ctx, g, key, r, byMethod, err)
 }
 
 // startBacklog sends a backlog to one key. It returns a function that checks the number of runs, once

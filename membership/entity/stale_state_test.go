@@ -60,12 +60,14 @@ func TestHotKeyBatchesAtASeparatedReplica(t *testing.T) {
 	}
 }
 
+// n2 and n3 update the key after n1, whose cached state is then stale. n1 must reload it even after
+// the separation has ended. Otherwise its commit would conflict, and the handler would run twice.
 func TestLastReplicaDoubtsTheStatesOfItsSeparation(t *testing.T) {
 	for name, gap := range map[string]time.Duration{"active": time.Second, "dormant": 20 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			withSeparated(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				b.updateThroughAll("k", 3, 100*time.Millisecond)
-				b.Node("n1").ReportRegistry(nil, nil)
+				b.Node("n1").ReportRegistry(nil, nil) // the other replicas have deregistered
 				elapse(gap)
 
 				var j journal

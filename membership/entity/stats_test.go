@@ -15,7 +15,8 @@ func TestStatsShowASlowKeyWhileItRuns(t *testing.T) {
 			f.want(id, "slow", "inc", i+1)
 		}
 
-		// Three calls of 4 seconds each follow those ten.
+		// Three calls of 4 seconds each follow those ten. The meter is swept once a second, and
+		// times the first call only from the next sweep, so it may miss a second of it.
 		var wg sync.WaitGroup
 		for range 3 {
 			wg.Go(func() { f.callWithin(time.Minute, id, "slow", "sleep", 4000) })

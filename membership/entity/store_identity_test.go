@@ -181,8 +181,8 @@ func TestCopyStoreSealsItsSource(t *testing.T) {
 
 			// The host has had no reason to read the store since.
 			failures := f.load(time.Millisecond)
-			if len(failures) != 12 || !strings.Contains(failures[0].Error(), "sealed") {
-				t.Errorf("got the errors %v, want 12 about the seal", failures)
+			if len(failures) != loadKeys || !strings.Contains(failures[0].Error(), "sealed") {
+				t.Errorf("got the errors %v, want one about the seal for each key", failures)
 			}
 			elapse(time.Second)
 			if s := f.host("n1").Stats(); !strings.Contains(s.StoreFault, "UnsealStore") {
@@ -192,12 +192,12 @@ func TestCopyStoreSealsItsSource(t *testing.T) {
 				t.Errorf("Start on the source: got error %v, want ErrConfig about the seal", err)
 			}
 
-			for range 2 {
+			for range 2 { // it is idempotent
 				if err := entity.UnsealStore(t.Context(), f.store); err != nil {
 					t.Fatal(err)
 				}
 			}
-			elapse(15 * time.Second)
+			elapse(15 * time.Second) // the host checks a sealed store every 10 to 12.5 seconds
 			f.wantNoFailures("after the seal is removed", time.Second)
 			f.wantLines(1, "stopped using its entity store")
 			f.wantLines(1, "uses its entity store again")
