@@ -46,6 +46,7 @@ func (g *gossip) publish() {
 		return
 	}
 
+	// old is nil only at startup, before a collection can have blockers.
 	if blockers := n.Blockers(); len(blockers) > 0 && len(old.blockers) == 0 {
 		g.log.Info("forgetting former members waits for some members", "members", blockers)
 	}

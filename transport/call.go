@@ -176,6 +176,7 @@ func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 func (k *Kernel) Cast(ctx context.Context, node, name string, m Message) error {
 	p, err := k.target(node, name, &m)
 	if err == nil {
+		// direct is set only once the queue has drained, so this cast overtakes no queued one.
 		if l := p.direct.Load(); l != nil && len(m.Body) <= wire.BodyMax {
 			if err = l.out.sendCast(ctx, name, &m); err == nil {
 				l.use()

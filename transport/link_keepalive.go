@@ -71,7 +71,7 @@ func (l *link) check(now int64) {
 	busy := (closesWhenIdle || c.QuietIdle) && l.isBusy(now) // only these two settings need it
 	watched := !c.QuietIdle || busy || l.out.awaitsAck() || l.retired.Load()
 	if !l.checkSilence(now, silent, watched) {
-		return
+		return // a ping has timed out, and the link has ended
 	}
 
 	// A link with a blocked sender is not idle. Another link would give that sender another

@@ -305,7 +305,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		}
 		return in.handleMulti(m, n)
 	case wire.KindOpen:
-		return in.handleOpen(m, n)
+		return in.handleOpen(m, n) // it charges the window only for a request
 	case wire.KindCancel, wire.KindMonitor, wire.KindDropped:
 		l.use()
 		return in.handleNamed(m)
@@ -324,7 +324,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 	case wire.KindDown:
 		// The callback may be slow, so the requests that arrived before it must not wait for it.
 		in.flush()
-		in.spawnInline()
+		in.spawnInline() // a handler that was to run on this goroutine gets its own
 		if mon := l.monitors.take(m.Corr); mon != nil {
 			mon.handleDown(registration{l, m.Corr}, &RemoteError{Code: string(m.Code), Text: string(m.Text)})
 		}

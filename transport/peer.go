@@ -135,6 +135,7 @@ func (p *peer) sendQueued(l *link, e queued) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
+		// The cast was not sent whole, so the next link cannot deliver a duplicate.
 		p.queue.unpop(e)
 		p.tend()
 	} else if p.queue.settle(e) {
@@ -221,12 +222,15 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 	case !p.locate():
 		return nil, nil, ErrUnknownNode
 	case p.paused != nil && !p.queue.fits(names, m, &p.k.config):
+		// The link is only being replaced, so the sender waits instead of displacing older casts.
 		p.connect()
 		return nil, p.changed.wait(), nil
 	case (&queued{names: names, m: *m}).bytes() > p.k.config.QueueBytes:
 		return nil, nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
 	}
 
+	// A full queue blocks the sender while the node is presumed healthy. After that grace period
+	// it drops its oldest casts, so that a node that is down cannot stall its senders.
 	p.connect()
 	if p.grace != nil && !p.queue.fits(names, m, &p.k.config) {
 		return nil, p.changed.wait(), nil

@@ -131,6 +131,7 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 			p.custom = true // the library cannot allocate it
 		}
 		if embeds && name == "" {
+			// A struct that is encoded as an array always promotes, as in the library.
 			if p.toArray || !marshalsWhole(indirect(sf.Type)) {
 				next = append(next, embedding{indirect(sf.Type), f.name + ".", f.index})
 				continue
@@ -138,7 +139,7 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 			// It has no field to promote, so it becomes one field, which the library does not see.
 			f.embedded, p.custom = true, true
 		}
-		p.exposes = p.exposes || !sf.IsExported()
+		p.exposes = p.exposes || !sf.IsExported() // reflect can read such a field only by its address
 
 		p.setKey(&f, cmp.Or(name, sf.Name), options)
 		f.plan, f.tagged = b.plan(sf.Type), tag != ""

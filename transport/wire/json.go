@@ -280,10 +280,11 @@ type jsonEntry struct {
 	key, value, end int
 }
 
-// object is like value for an object whose opening token has been read.
+// object is like value for an object whose opening token has been read. A member that base
+// also has keeps its encoded key, which may mark the field as set; see presence.go.
 func (r jsonReader) object(dst []byte, p *plan, base baseItem, depth int) ([]byte, error) {
 	switch {
-	case base.isLongNegative() && !r.tokens.More(): // earlier releases have printed it as {}
+	case base.isLongNegative() && !r.tokens.More(): // earlier releases printed integers below -2^63 as {}
 		_, err := r.tokens.Token()
 		return append(dst, base...), err
 	case depth >= NestMax:

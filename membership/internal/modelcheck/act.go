@@ -88,11 +88,14 @@ func (v *view) message(x Step) packet {
 // Node i executes it, and k is the node or key that it names.
 func (w *world) command(what Do, i, k uint8) {
 	n := &w.s.node[i]
-	mayOnlyLeave := w.scope.Apart && !w.calm && n.past == 0 // see Scope.Apart; the setup is exempt
+	neverLeft := n.past == 0
+	mayOnlyLeave := w.scope.Apart && !w.calm && neverLeft // see Scope.Apart; the setup is exempt
 	if n.leaving || mayOnlyLeave && what != Leave {
 		return
 	}
 
+	// A standalone node founds a ring before it writes. That changes its table, so Insert and
+	// Update read the entry again.
 	known := n.table[k]
 	room := known != 0 || !w.full(i) // only a new ID needs capacity
 	switch {
@@ -117,7 +120,7 @@ func (w *world) command(what Do, i, k uint8) {
 		w.write(i, i, n.table[i], 0, placement.Left)
 		n.leaving = true
 	case what == Collect && w.collect(i, k):
-	// collect has deleted the tombstone.
+		// collect has deleted the tombstone.
 	default:
 		return
 	}

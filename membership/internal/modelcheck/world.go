@@ -141,6 +141,7 @@ func (w *world) newRingID() uint16 {
 }
 
 // write makes node i perform an operation on key k that supersedes the entry on.
+// In a meeting, told is the other side's entry for the node. Otherwise it is 0.
 func (w *world) write(i, k uint8, on, told eid, reason placement.Reason) {
 	n := &w.s.node[i]
 	if tomb := w.epochs[n.epoch].tomb; tomb != 0 && w.facts[tomb].key == k {

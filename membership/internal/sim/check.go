@@ -155,7 +155,7 @@ func (r *Run) witness(e *placement.Entry) {
 // checkSave checks that a state to be saved includes the node's whole table (I4), because it
 // replaces the previous one.
 func (r *Run) checkSave(h *world.Host, v *view, s *effect.Save) {
-	if s.State.Entries.Sum() == v.placed && v.node.Entries().Sum() == v.placed {
+	if s.State.Entries.Sum() == v.entriesSum && v.node.Entries().Sum() == v.entriesSum {
 		return
 	}
 	for old, cur := range changed(v.node.Entries(), &s.State.Entries) {

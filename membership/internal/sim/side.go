@@ -136,7 +136,7 @@ func (r *Run) sidesWith(o, h *world.Host, opponent standing) bool {
 	member := r.lastStanding(o)
 	// A node that holds the evictions of both sides is on neither, and both contest it.
 	opposes := r.forked(opponent, member) && len(r.expulsions(r.lastStanding(h), member)) == 0
-	sameTable := r.views[o.Index].placed == r.views[h.Index].placed
+	sameTable := r.views[o.Index].entriesSum == r.views[h.Index].entriesSum
 	return r.holdsID(o) && (opposes || sameTable)
 }
 

@@ -16,28 +16,28 @@ import (
 
 // A view is a node's state after its last step, and the state that its events imply.
 type view struct {
-	node    *core.Node
-	entries merkle.Map[*placement.Entry]
-	recs    merkle.Map[*liveness.Rec]
-	epoch   *message.Epoch
-	placed  uint64 // sum of entries
-	lived   uint64 // sum of recs
-	ring    map[string]uint16
-	status  map[string]liveness.Status
-	waiting map[message.Ticket]Step
-	last    effect.Done // of its commands
-	policy  placement.Policy
-	clashed bool          // it has detected a duplicate
-	others  int           // members that it leaves behind in this step
-	exits   int           // how often it came out of a ring
-	exited  time.Duration // when it last did
-	greeted time.Duration // when it first received a Hello from a member on its side
-	hailed  time.Duration // when it first received one from any member
-	ringIDs []uint64
-	writing bool       // it was waiting for its disk
-	owed    []*written // the operations that it had before it reloaded the ring
-	links   map[string]bool
-	heard   map[uint64]bool // broadcasts, by their numbers
+	node       *core.Node
+	entries    merkle.Map[*placement.Entry]
+	recs       merkle.Map[*liveness.Rec]
+	epoch      *message.Epoch
+	entriesSum uint64
+	recsSum    uint64
+	ring       map[string]uint16
+	status     map[string]liveness.Status
+	waiting    map[message.Ticket]Step
+	last       effect.Done // of its commands
+	policy     placement.Policy
+	clashed    bool          // it has detected a duplicate
+	others     int           // members that it leaves behind in this step
+	exits      int           // how often it came out of a ring
+	exited     time.Duration // when it last did
+	greeted    time.Duration // when it first received a Hello from a member on its side
+	hailed     time.Duration // when it first received one from any member
+	ringIDs    []uint64
+	writing    bool       // it was waiting for its disk
+	owed       []*written // the operations that it had before it reloaded the ring
+	links      map[string]bool
+	heard      map[uint64]bool // broadcasts, by their numbers
 
 	opponents map[string]uint64 // by ID: the epoch of a peer's record at its last exchange of a Fork with the node
 }
@@ -113,12 +113,12 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if out.Save != nil {
 		r.checkSave(h, v, out.Save)
 	}
-	if n.Entries().Sum() != v.placed {
+	if n.Entries().Sum() != v.entriesSum {
 		r.changed = r.world.Now()
 		r.checkFence(h, v, c)
 		r.checkTable(h, v)
 	}
-	if n.Records().Sum() != v.lived {
+	if n.Records().Sum() != v.recsSum {
 		r.checkRecords(h, v)
 	}
 
@@ -158,9 +158,9 @@ func (r *Run) noteCause(h *world.Host, v *view, c *world.Cause) {
 func (v *view) advance() {
 	n := v.node
 	v.others = 0
-	if n.Entries().Sum() != v.placed || n.Records().Sum() != v.lived {
+	if n.Entries().Sum() != v.entriesSum || n.Records().Sum() != v.recsSum {
 		v.entries, v.recs = n.Entries().Clone(), n.Records().Clone()
-		v.placed, v.lived = v.entries.Sum(), v.recs.Sum()
+		v.entriesSum, v.recsSum = v.entries.Sum(), v.recs.Sum()
 	}
 	v.policy, v.epoch, v.writing = n.Settings().Policy, n.Epoch(), n.Writing()
 	v.ringIDs = n.Identity().RingIDs
@@ -195,7 +195,7 @@ func (r *Run) watchResets(h *world.Host, v *view, events []effect.Event) {
 		default:
 			continue
 		}
-		v.entries, v.recs, v.placed, v.lived = merkle.Map[*placement.Entry]{}, merkle.Map[*liveness.Rec]{}, 0, 0
+		v.entries, v.recs, v.entriesSum, v.recsSum = merkle.Map[*placement.Entry]{}, merkle.Map[*liveness.Rec]{}, 0, 0
 	}
 }
 
@@ -260,7 +260,7 @@ func (r *Run) follow(h *world.Host, v *view, events []effect.Event) {
 			r.Stats.Clashes++
 		}
 	}
-	if !told && v.node.Entries().Sum() == v.placed {
+	if !told && v.node.Entries().Sum() == v.entriesSum {
 		return // no ring event, and no change of the table
 	}
 	if want := ringOf(v.node); !maps.Equal(v.ring, want) {

@@ -87,9 +87,9 @@ type call struct {
 // run makes the attempts of a call, inside the node's outgoing interceptors.
 //
 // The first attempt goes straight to the entity's server at the key's owner, which is one round trip if the
-// entity is active. If it is dormant or has moved, no such server exists, and the attempt is not delivered.
-// The next iteration reads the placement again, asks the owner to activate the entity, and sends the call
-// once more.
+// entity is active. A remote owner can usually start a dormant entity within that attempt; see
+// actor.Pool.Wake. Otherwise, or if the key has moved, the attempt is not delivered. The next iteration
+// reads the placement again, asks the owner to activate the entity, and sends the call once more.
 //
 // Suppose instead that the owner commits, and crashes before it replies. classify marks the call as in
 // doubt, and allows another attempt only if the call is idempotent or the host keeps receipts. That attempt
@@ -104,6 +104,7 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 	var backoff flow.Backoff
 	placement := c.router.Placement()
 	owner, active := placement.HostOf(c.key)
+	// active is only an assumption, which holds until an attempt is not delivered.
 	active = active && !c.unroutable
 	for failures := 0; ; failures++ {
 		var rep Rep
