@@ -186,7 +186,7 @@ var packageRules = []packageRule{
 	},
 	{dir: "membership/internal/longwork", may: []string{"transport"}, external: []string{}},
 	{dir: "membership/internal/suspend", external: []string{}},
-	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/compat", "membership/entity/internal/sqlbase", "membership/entity/internal/store"}, testMay: hosting, external: []string{}},
+	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/compat", "membership/entity/internal/sqlbase", "membership/entity/internal/store"}, testMay: []string{"membership", "transport"}, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/sqlbase", "membership/entity/internal/store"}, testMay: hosting, external: []string{}},
 	{dir: "membership/entity/mysqlstore", may: []string{"membership/entity", "membership/entity/internal/sqlbase", "membership/entity/internal/store"},
 		testMay: append([]string{"membership/entity/internal/store"}, hosting...), external: []string{}},
@@ -284,8 +284,8 @@ func protocolPart(name string, parts ...string) packageRule {
 	return r
 }
 
-// hosting is what the example of a store imports to start a node.
-var hosting = []string{"membership", "transport"}
+// hosting is what the example of an SQL store imports to start a replica.
+var hosting = []string{"membership/service"}
 
 // entityPart is the rule of an internal package of entity, which may import the
 // given other parts. Only its tests may import package entity.

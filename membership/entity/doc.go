@@ -99,7 +99,7 @@
 //     evicted host keeps them, and hands them to their owners once it has rejoined.
 //
 // Merges and discarded states are logged and counted in [Stats]. Memory mode suits
-// sessions, rooms, rate limits and caches, and never money.
+// sessions, rate limits and caches, and never money.
 //
 // Before a host creates a key in a range that it has just gained, every live member is
 // asked twice whether the key exists elsewhere, by one host on behalf of all. A member that is

@@ -7,10 +7,9 @@ import (
 	"log"
 	"os"
 
-	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
-	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/membership/service"
 )
 
 // This program prints a greater count each time that it runs. It needs a driver, such as
@@ -24,25 +23,23 @@ func ExampleNew() {
 	}
 	defer db.Close()
 	db.SetMaxIdleConns(16)
-	store, err := mysqlstore.New(ctx, db, mysqlstore.Config{}) // creates its tables
-	if err != nil {
-		log.Fatal(err)
-	}
+	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
+		return mysqlstore.New(ctx, db, mysqlstore.Config{}) // creates its tables
+	})
 
 	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
-	counters := entity.Kind[int]{Name: "counter", Store: store, Handlers: []entity.Handler[int]{
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
 		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], delta int) (int, error) {
 			*tx.State += delta
 			return *tx.State, nil
 		}),
 	}}
-	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	app, err := service.Start(ctx, store, service.Config{
+		Kinds: []service.Kind{service.HostWithStore(counters, store)},
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	if _, err := entity.Start(ctx, node, counters); err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(add.Call(ctx, node, "runs", 1))
+	defer app.Close()
+	fmt.Println(add.Call(ctx, app.Node(), "runs", 1))
 }
