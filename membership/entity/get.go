@@ -33,7 +33,8 @@ import (
 // that S lacks. It takes no lock: two handlers can read each other's old state, and both commit.
 //
 // Get repeats the read after failures until ctx is done, or for a minute if ctx has no deadline. The error
-// wraps [ErrBadState] if the state cannot be decoded, and [ErrConfig] if [CopyStore] has sealed k.Store.
+// wraps [ErrBadState] if the state cannot be decoded, and [ErrKey] if key is invalid. Unless node hosts the kind,
+// it wraps [ErrConfig] if [CopyStore] has sealed k.Store.
 func (k Kind[S]) Get(ctx context.Context, node *membership.Cluster, key string) (S, error) {
 	var state, zero S
 	data, err := k.get(ctx, node, key)
@@ -41,7 +42,7 @@ func (k Kind[S]) Get(ctx context.Context, node *membership.Cluster, key string) 
 		err = k.decode(key, data, &state)
 	}
 	if err != nil {
-		return zero, fmt.Errorf("entity: get %q: key %q: %w", k.Name, key, err)
+		return zero, fmt.Errorf("entity: get %q: key %.*q: %w", k.Name, MaxKeyLen, key, err)
 	}
 	return state, nil
 }

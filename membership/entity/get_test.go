@@ -337,3 +337,12 @@ func TestGetFails(t *testing.T) {
 		}
 	})
 }
+
+// Keys often come from requests, and errors go to the log.
+func TestGetErrorShortensAnOversizedKey(t *testing.T) {
+	k := entity.Kind[tally]{Name: "tally", Store: storetest.NewMemory()}
+	_, err := k.Get(t.Context(), nil, strings.Repeat("k", 1<<20))
+	if n := len(fmt.Sprint(err)); !errors.Is(err, entity.ErrKey) || n > 2*entity.MaxKeyLen {
+		t.Errorf("got an error of %d bytes, %.40v, want a short ErrKey", n, err)
+	}
+}
