@@ -193,6 +193,7 @@ func (h *Host) listen(n *node) (err error) {
 		genserver.Handle(s, protocol.ActivateEvent, h.pool.HandleActivate)
 		genserver.HandleBorrowed(s, protocol.HandoffEvent, h.receiver.HandleHandoff)
 		genserver.Handle(s, protocol.AdoptEvent, h.forwarder.HandleAdopt)
+		genserver.Handle(s, protocol.BusyEvent, h.pool.HandleBusy)
 		genserver.Handle(s, protocol.ErrorsEvent, h.admin.HandleErrors)
 		genserver.Handle(s, protocol.NoticeEvent, h.handleNotice)
 		genserver.Handle(s, protocol.PauseEvent, h.pause.HandlePause)

@@ -116,7 +116,8 @@ func (v View[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key 
 // Among replicas that cannot reach each other, it shows another's update within 2 seconds.
 //
 // The view waits for the key's running handler, so a page that shows a long job should begin with
-// [Kind.Get]. The watch waits for at least twice Kind.Timeout, and at least two minutes.
+// [Kind.Get]. The watch waits for as long as the key runs other handlers. Otherwise it waits for
+// a reply for at least twice Kind.Timeout, and at least two minutes.
 //
 // An error of the view's handler is yielded like a reply, and the watch continues. Any other
 // error is the last value: ctx is done, the request is invalid, the key has Kind.MaxQueue

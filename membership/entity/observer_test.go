@@ -64,6 +64,7 @@ func (o *observer) answers(key string) map[string]string {
 		"unknown event": func() any { return call(ref, "none", 0) },
 		"chunked call":  func() any { return call(ref, "inc", make([]byte, 2<<20)) },
 		"activation":    func() any { return call(protocol.HostServer("tally")+"@n1", protocol.ActivateEvent, []byte(key)) },
+		"busy":          func() any { return call(protocol.HostServer("tally")+"@n1", protocol.BusyEvent, []byte(key)) },
 		"stream": func() any {
 			_, err := genserver.CallReader[any](ctx, o, ref, "inc", 0, bytes.NewReader([]byte("x")))
 			return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -63,9 +64,13 @@ func TestWatchedKeysAreBounded(t *testing.T) {
 
 // follow watches a key from n1 until ctx is done, and returns the latest reply, which is -1 before the first.
 func (b *bank) follow(ctx context.Context, v entity.View[struct{}, int], key string) *atomic.Int64 {
+	return b.followFrom(ctx, b.Node("n1"), v, key)
+}
+
+func (b *bank) followFrom(ctx context.Context, node *membership.Cluster, v entity.View[struct{}, int], key string) *atomic.Int64 {
 	latest := new(atomic.Int64)
 	latest.Store(-1)
-	watch := v.Watch(ctx, b.Node("n1"), key, struct{}{})
+	watch := v.Watch(ctx, node, key, struct{}{})
 	go func() {
 		for n, err := range watch {
 			if err != nil && ctx.Err() == nil {
@@ -98,6 +103,45 @@ func TestWatchOutlastsLongJobs(t *testing.T) {
 			t.Errorf("the watches show %d and %d, want 4", before.Load(), during.Load())
 		}
 	})
+}
+
+// Kind.Timeout bounds neither a call of a kind without one, nor a queue of calls.
+func TestWatchOutlastsLongCalls(t *testing.T) {
+	work := entity.Method[time.Duration, struct{}]{Kind: "account", Name: "work"}
+	handlers := []entity.Handler[account]{
+		entity.Handle(work, func(_ context.Context, tx *accountTx, takes time.Duration) (struct{}, error) {
+			elapse(takes)
+			tx.State.Balance++
+			return struct{}{}, nil
+		}),
+	}
+	for _, tt := range []struct {
+		name           string
+		timeout, takes time.Duration
+		calls          int64
+	}{
+		{"one call", 0, 10 * time.Minute, 1},
+		{"a queue", time.Minute, 50 * time.Second, 12},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withBanks(t, 1, entity.Kind[account]{Timeout: tt.timeout, Handlers: handlers}, func(t *testing.T, b *bank) {
+				web := b.AddClient("web")
+				b.WaitAgree()
+				before := b.follow(t.Context(), balance, "k")
+				elapse(time.Second)
+				for range tt.calls {
+					go work.Call(b.within(time.Hour), b.Node("n1"), "k", tt.takes)
+				}
+				elapse(time.Second)
+				during := b.followFrom(t.Context(), web, balance, "k")
+
+				elapse(11 * time.Minute)
+				if before.Load() != tt.calls || during.Load() != tt.calls {
+					t.Errorf("the watches show %d and %d, want %d", before.Load(), during.Load(), tt.calls)
+				}
+			})
+		})
+	}
 }
 
 func TestWatchEndsWithoutAReply(t *testing.T) {

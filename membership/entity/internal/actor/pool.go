@@ -144,6 +144,19 @@ func (p *Pool) Busy(key string) bool {
 	return a != nil && a.currentWork().running
 }
 
+// HandleBusy is the handler of protocol.BusyEvent. It ignores Init and the views of watches, because a watch
+// starts those itself. If they hang, it would otherwise wait for them indefinitely.
+func (p *Pool) HandleBusy(_ context.Context, _ genserver.From, key []byte) (bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.activations[string(key)]
+	if a == nil {
+		return false, nil
+	}
+	w := a.currentWork()
+	return w.running && w.handler && !w.poll, nil
+}
+
 // HandleActivate is the handler of protocol.ActivateEvent.
 func (p *Pool) HandleActivate(ctx context.Context, from genserver.From, rawKey []byte) (protocol.Outcome, error) {
 	key := string(rawKey)

@@ -4,6 +4,7 @@ package protocol
 const (
 	ActivateEvent = "activate" // a key as a byte string; Outcome
 	AdoptEvent    = "adopt"    // Parcel; AdoptReply
+	BusyEvent     = "busy"     // a key as a byte string; true if it runs a handler, other than the view of a watch
 	ErrorsEvent   = "errors"   // the last errors of deliveries that a drained host remembers; an empty map
 	HandoffEvent  = "handoff"  // an encoded Batch as a byte string; HandoffReply
 	MarkEvent     = "mark"     // a mark that the caller has written to its store; MarkReply

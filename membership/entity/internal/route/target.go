@@ -123,10 +123,11 @@ func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yi
 
 // poll makes one call of a watch.
 //
-// A call waits for the key's running handler, and for at most one more slow message. Its timeout does not show
-// whether it was still waiting, so it is repeated for the time that those two may take, while the key has an owner.
+// A timeout does not show whether the call was still waiting for other handlers, so poll asks the key's owner, and
+// repeats the call while the key is busy. The owner may be between two handlers, or run a release that cannot tell.
+// So poll gives up only after the time that a running message and the next one may take.
 func (t *Target) poll(ctx context.Context, key string, inv protocol.Invocation) (protocol.Result, error) {
-	began := time.Now()
+	lastBusy := time.Now()
 	for {
 		limited, cancel := context.WithTimeout(ctx, protocol.InvokeTimeout+protocol.PollTime)
 		reply, err := t.Invoke(limited, key, inv, Idempotent)
@@ -136,11 +137,29 @@ func (t *Target) poll(ctx context.Context, key string, inv protocol.Invocation) 
 		}
 
 		p := t.router.Placement()
-		mayBeBusy := p.Owner(key) != "" && time.Since(began)/2 <= p.DeliveryTimeout()
-		if !mayBeBusy {
+		switch owner, hosted := p.HostOf(key); {
+		case !hosted:
+			return nil, err
+		case t.busyAt(ctx, owner, key):
+			lastBusy = time.Now()
+		case time.Since(lastBusy)/2 > p.DeliveryTimeout():
 			return nil, err
 		}
 	}
+}
+
+// busyAt reports whether a host confirms that key is running a handler for which a watch should wait.
+func (t *Target) busyAt(ctx context.Context, host Host, key string) bool {
+	kernel := t.router.cluster.Kernel()
+	ctx, cancel := context.WithTimeout(ctx, kernel.CallTimeout())
+	defer cancel()
+	busy, err := genserver.Do[bool](ctx, kernel, genserver.Message{
+		Ref:         protocol.HostServer(t.router.kind) + host.Suffix,
+		Event:       protocol.BusyEvent,
+		Value:       []byte(key),
+		Intercepted: true, // outgoing interceptors see only the calls of the view
+	})
+	return busy && err == nil
 }
 
 func newInvocation[Req any](t *Target, key string, req Req) (protocol.Invocation, error) {
