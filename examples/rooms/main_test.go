@@ -47,7 +47,8 @@ func TestLongHistory(t *testing.T) {
 	postLines(history/maxLineBytes - posted)
 	long := bytesWritten(t, file, func() { postLines(sample) }) / sample
 	t.Logf("a post writes %d bytes with 100 kB of history, and %d with %d kB", short, long, history/1000)
-	// The tolerance covers deeper B-trees, and the replica's periodic writes.
+	// Request IDs are hashes, so each changes a page of its own once their index has grown. The tolerance
+	// covers that page, and the replica's periodic writes.
 	if short < maxLineBytes || long > short*3/2 {
 		t.Error("want the same cost, and at least the size of the line")
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -39,8 +40,13 @@ type stream struct {
 func (s *stream) follow(ctx context.Context, h *hub, name string) error {
 	f := h.join(name)
 	defer h.leave(name)
+	var end cursor // of the feed's previous room
 	for {
 		room, changed := f.latest()
+		if end.beyond(room) {
+			return errors.New("the room was deleted or restored") // the browser connects again, and reloads
+		}
+		end = cursor{room.Page, len(room.Lines)}
 
 		// A watch skips states, so the room may have closed any number of pages.
 		for s.next.page < room.Page {

@@ -78,6 +78,26 @@ func TestStreamWaitsForALaggingFeed(t *testing.T) {
 	})
 }
 
+// A stream that stayed open would skip the new lines up to its old position.
+func TestStreamEndsWhenItsRoomIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := entitytest.Start(t, rooms, pages)
+		entitytest.Call(env, post, "a", "old")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		s := stream{w: httptest.NewRecorder()}
+		ended := make(chan error)
+		go func() { ended <- s.follow(ctx, newHub(env.Node()), "a") }()
+		time.Sleep(time.Second)
+
+		admin := entity.Admin{Kernel: env.Node().Kernel(), Node: env.Node().ID()}
+		testenv.Must(admin.Delete(ctx, rooms.Name, "a"))
+		if err := <-ended; err == nil {
+			t.Error("the stream has stayed open")
+		}
+	})
+}
+
 func TestStreamOutlastsItsWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := entitytest.Start(t, pages)
