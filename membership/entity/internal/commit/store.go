@@ -118,6 +118,7 @@ type storeCommitter struct {
 	guessed  bool      // the state comes from a dormantRecord, which no commit has confirmed yet
 	revoked  bool
 	next     group
+	frozen   frozenState
 	held     int // the replies in next and in flight
 	updates  int // those of them whose handlers could change the state
 	meta     dedup.Meta

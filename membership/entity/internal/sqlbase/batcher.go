@@ -212,7 +212,10 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 // prepare copies the caller's slices, which w may outlive.
 func (w *Write) prepare() {
 	w.ID, w.done = rowID(w.Kind, w.Key), make(chan struct{})
-	w.State, w.Meta = bytes.Clone(w.State), bytes.Clone(w.Meta)
+	if !store.HasSameState(&w.Commit) { // otherwise it is immutable
+		w.State = bytes.Clone(w.State)
+	}
+	w.Meta = bytes.Clone(w.Meta)
 	w.Send, w.Consume = slices.Clone(w.Send), slices.Clone(w.Consume)
 	w.Document = CleanDocument(w.Document)
 	w.size = len(w.Key) + len(w.State) + len(w.Meta) + len(w.Document)
