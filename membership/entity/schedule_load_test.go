@@ -135,7 +135,7 @@ func (s *schedule) get(c caller, key string) int {
 	ctx, cancel := context.WithTimeout(s.t.Context(), scheduleTimeout)
 	defer cancel()
 	floor := s.acknowledged(key)
-	st, err := entity.Kind[scheduleState]{Name: readCounter.Kind}.Get(ctx, c.node, key)
+	st, err := entity.Kind[scheduleState]{Name: readCounter.Kind}.Get(markGet(ctx), c.node, key)
 	if err != nil || st.Counter.N < floor {
 		s.errorf("Get of key %s = %d, %v, want at least %d", key, st.Counter.N, err, floor)
 	}

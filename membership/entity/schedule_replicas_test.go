@@ -44,6 +44,9 @@ const (
 	// maxGet limits Kind.Get, which waits for no handler. It is less than slowCall.
 	maxGet = 500 * time.Millisecond
 
+	// readReserve is the time before its deadline in which a handler's read may give up.
+	readReserve = 10 * time.Millisecond
+
 	// noticeTime is the time in which a replica notices a separated one that has started.
 	noticeTime = 6 * time.Second
 )
@@ -268,7 +271,7 @@ func (s *replicaSchedule) checkGet(node *membership.Cluster, key string) {
 	defer cancel()
 	var floor int
 	s.update(func() { floor = s.touches[key] })
-	list, err := entity.Kind[choreList]{Name: doChore.Kind}.Get(ctx, node, key)
+	list, err := entity.Kind[choreList]{Name: doChore.Kind}.Get(markGet(ctx), node, key)
 	if err != nil || list.Touches < floor {
 		s.t.Errorf("%v: Get of key %s = %d touches, %v, want at least %d", time.Since(s.runs.began), key, list.Touches, err, floor)
 	}
@@ -436,9 +439,14 @@ func (s *replicaSchedule) spendAndRead(ctx context.Context, work time.Duration) 
 	for _, view := range []entity.View[struct{}, int]{readChores, readTariff} {
 		_, err := view.Call(ctx, node, key, struct{}{})
 		if err == nil {
-			_, err = entity.Kind[any]{Name: view.Kind}.Get(ctx, node, key)
+			_, err = entity.Kind[any]{Name: view.Kind}.Get(markGet(ctx), node, key)
 		}
 		if err != nil {
+			// A read gives up just before its deadline. The run has then timed out, as if that had come during its work.
+			if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < readReserve {
+				<-ctx.Done()
+				return ctx.Err()
+			}
 			if ctx.Err() == nil { // otherwise the ledger or the caller reports it
 				s.t.Errorf("%v: a handler's read: %v", time.Since(s.runs.began), err)
 			}

@@ -108,6 +108,12 @@ func callTime(ctx context.Context) time.Time {
 	return at
 }
 
+type getMark struct{}
+
+// markGet returns the context for a call of Kind.Get. The entity does not learn what that reads, so the ledger
+// must not count it as a sighting.
+func markGet(ctx context.Context) context.Context { return context.WithValue(ctx, getMark{}, true) }
+
 // counted is like [entity.Handle], and records the runs of fn in l.
 func counted[S, Req, Rep any](l *runLedger, m entity.Method[Req, Rep], fn func(context.Context, *entity.Tx[S], Req) (Rep, error)) entity.Handler[S] {
 	return entity.Handle(m, func(ctx context.Context, tx *entity.Tx[S], req Req) (Rep, error) {
@@ -157,9 +163,10 @@ func (l *runLedger) historyLocked(name entityName) *keyHistory {
 
 // watch records the reads and writes through the link of a host. The host's ID need not be known before the first.
 func (l *runLedger) watch(link *faultyStore, host func() string) {
-	link.around(func(_ context.Context, op storeOp, run func() error) error {
+	link.around(func(ctx context.Context, op storeOp, run func() error) error {
 		isWrite := op.name == opCommit || op.name == opSwap
-		if !isWrite && op.name != opFetch || op.kinds[0] == ownKind {
+		isLoad := op.name == opFetch && ctx.Value(getMark{}) == nil
+		if !isWrite && !isLoad || op.kinds[0] == ownKind {
 			return run()
 		}
 		name, began := entityName{op.kinds[0], op.key}, time.Now()
