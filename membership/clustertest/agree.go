@@ -171,12 +171,16 @@ func count(ring []view, v view) (n int) {
 	return n
 }
 
+// followsNameless reports whether v is a client's view, and o that of a standalone node without a ring name.
+// A client keeps the name of its first ring.
+func (v view) followsNameless(o view) bool { return v.node.client && o.ring == "" }
+
 // differs returns an error for each difference between two views.
 func (v view) differs(o view) (lines []error) {
 	say := func(format string, args ...any) {
 		lines = append(lines, fmt.Errorf(v.node.id+" "+format, args...))
 	}
-	if v.ring != o.ring {
+	if v.ring != o.ring && !v.followsNameless(o) && !o.followsNameless(v) {
 		say("is in ring %q, but %s is in ring %q", v.ring, o.node.id, o.ring)
 	}
 	ids := slices.Collect(maps.Keys(v.members))

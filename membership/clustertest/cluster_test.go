@@ -308,3 +308,24 @@ func TestMisuseIsExplained(t *testing.T) {
 		}
 	})
 }
+
+// The client keeps the name of its first ring, which the only remaining node has lost with its disk.
+func TestClientAgreesWithANamelessStandaloneNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Config{Node: func(c *membership.Config) {
+			c.Join, c.Discover = []string{"n1:7022"}, nil
+		}}.New(t, 2)
+		web := c.AddClient("web")
+		c.WaitAgree()
+
+		c.Kill("n2")
+		c.Kill("n1")
+		c.Wipe("n1")
+		c.Restart("n1")
+		time.Sleep(time.Minute)
+
+		if err := c.Agree(); err != nil || members(web) != "n1 alive" {
+			t.Errorf("Agree = %v with the client's members %q, want nil and only n1", err, members(web))
+		}
+	})
+}
