@@ -47,7 +47,8 @@ var (
 	// Config.Operators.
 	ErrUnsigned = effect.ErrUnsigned
 	// ErrRemoved reports that the node was removed from the ring and cannot rejoin
-	// automatically. Add it again with [Cluster.Meet] or [Cluster.Insert].
+	// automatically. Add it again with [Cluster.Meet] or [Cluster.Insert]. The node logs
+	// this error, and [Cluster.CheckRouting] returns [ErrOut].
 	ErrRemoved = effect.ErrRemoved
 )
 

@@ -86,3 +86,29 @@ func TestPanicInOnEventReachesTheDefaultLog(t *testing.T) {
 		}
 	})
 }
+
+// separateWarning is part of the warning of a node whose ring only an explicit meeting can join with its seed's.
+const separateWarning = "remain separate"
+
+// A removed node loses its disk, and a command makes it found a ring before it reaches its seed.
+func TestSeedThatRemovedTheNodeOfAnotherClusterIsAWarning(t *testing.T) {
+	observed(t, 3, seededByN1, func(w *world, a *audience) {
+		w.Kill("n2")
+		w.ok("remove", w.Node("n1").Remove(w.Context(), "n2"))
+		w.Wipe("n2")
+		w.Partition("n2")
+		w.Restart("n2")
+		n2 := a.latest["n2"]
+		w.ok("update", n2.Update(w.Context(), membership.Node{ID: "n4", Addr: "n4:7022"}))
+		w.Heal()
+
+		elapse(50 * time.Second)
+		if n := n2.warnings.count(separateWarning); n != 0 {
+			w.Errorf("got %d warnings within the first minute, want 0", n)
+		}
+		elapse(settlesIn - 50*time.Second)
+		if n := n2.warnings.count(separateWarning); n < 1 || n > 2 {
+			w.Errorf("got %d warnings after %v, want 1 or 2", n, settlesIn)
+		}
+	})
+}

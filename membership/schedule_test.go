@@ -347,7 +347,8 @@ func (s *schedule) operate(seed *observer) {
 
 	// Only an explicit meeting joins two rings if one has removed a member of the other.
 	separate := func(o *observer) bool {
-		return !o.Ring().Equal(seed.Ring()) && s.wasExpelled(o) && len(events(o.Cluster, membership.Foreign)) > 0
+		reported := len(events(o.Cluster, membership.Foreign)) > 0 || o.warnings.count(separateWarning) > 0
+		return !o.Ring().Equal(seed.Ring()) && s.wasExpelled(o) && reported
 	}
 	if s.wasExpelled(seed) || slices.ContainsFunc(s.routing(), separate) {
 		s.note("the seed meets all")

@@ -259,6 +259,8 @@ func (s *seeker) finish(ctx context.Context, r seedResult) {
 		s.log.Debug("seed leads to this node", "addr", r.addr)
 	case errors.Is(err, effect.ErrStray):
 		s.log.Warn("this node was evicted from its seed's cluster, and leaves the separate one that it has formed; meet the seed to add it again", "addr", r.addr)
+	case warn && errors.Is(err, effect.ErrRemoved):
+		s.log.Warn("this node and its seed remain separate, because one was removed from the other's ring; meet the seed to join them", "addr", r.addr)
 	case errors.Is(err, effect.ErrRemoved) && !alone:
 		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
 	case errors.Is(err, effect.ErrRemoved) && staysOut:
@@ -284,7 +286,8 @@ func (s *seeker) finish(ctx context.Context, r seedResult) {
 func (s *seeker) trackRejection(r seedResult, alone bool) bool {
 	inHandshake := errors.Is(r.err, transport.ErrRefused) || errors.As(r.err, new(*transport.StatusError))
 	inMeeting := errors.Is(r.err, effect.ErrOtherRing) || errors.Is(r.err, effect.ErrFull)
-	if !inHandshake && !inMeeting {
+	separate := errors.Is(r.err, effect.ErrRemoved) && !alone // two clusters may serve the same keys
+	if !inHandshake && !inMeeting && !separate {
 		delete(s.rejected, r.seedAddr)
 		return false
 	}
