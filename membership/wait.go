@@ -82,14 +82,23 @@ func (c *Cluster) joining(v *view, members int) bool {
 		return true
 	case !c.seeds.HasSeeds() || v.staysOut:
 		return false
-	case !v.alone && c.seeds.Searching():
+	case !v.alone && c.searching():
 		return true
 	case c.seeds.OnlySelf():
-		return v.alone && time.Since(c.started) < seedGrace*c.cfg.Profile.period()
+		return v.alone && c.inSeedGrace()
 	case v.alone:
 		return true
 	}
 	return members > 1 && !c.seeds.Reached() && time.Since(c.started) < rejoinGrace
+}
+
+func (c *Cluster) inSeedGrace() bool { return time.Since(c.started) < seedGrace*c.cfg.Profile.period() }
+
+// searching reports whether the seeds may yet lead the node to a larger ring. The search ends only
+// after a contact, which never comes if a node is its own only seed, and a command has founded its ring.
+func (c *Cluster) searching() bool {
+	founder := c.seeds.OnlySelf() && !c.seeds.Reached() && !c.inSeedGrace()
+	return c.seeds.Searching() && !founder
 }
 
 // converge waits until every live member has received the ring. If ctx ends or the node closes
@@ -179,7 +188,7 @@ func (h *holders) look(c *Cluster, now time.Time) {
 // addSelf counts this node as a holder, unless its seeds may yet lead it to a larger ring. The
 // other members thus wait for its search too.
 func (h *holders) addSelf(c *Cluster) {
-	if i := slices.Index(h.ids, c.cfg.ID); i >= 0 && !c.seeds.Searching() {
+	if i := slices.Index(h.ids, c.cfg.ID); i >= 0 && !c.searching() {
 		h.by[i/8] |= 1 << (i % 8)
 	}
 }
