@@ -163,6 +163,7 @@ func (l *runLedger) historyLocked(name entityName) *keyHistory {
 
 // watch records the reads and writes through the link of a host. The host's ID need not be known before the first.
 func (l *runLedger) watch(link *faultyStore, host func() string) {
+	started := time.Now()
 	link.around(func(ctx context.Context, op storeOp, run func() error) error {
 		isWrite := op.name == opCommit || op.name == opSwap
 		isLoad := op.name == opFetch && ctx.Value(getMark{}) == nil
@@ -172,7 +173,7 @@ func (l *runLedger) watch(link *faultyStore, host func() string) {
 		name, began := entityName{op.kinds[0], op.key}, time.Now()
 		var w *keyWrite
 		if isWrite {
-			w = l.beginWrite(name, host(), op)
+			w = l.beginWrite(name, host(), started, op)
 		}
 
 		err := run()
@@ -191,7 +192,10 @@ func (l *runLedger) watch(link *faultyStore, host func() string) {
 
 // beginWrite records a write with its contents. The commit names its stored messages, and its metadata has the
 // receipts of the other runs. An alarm starts only after its key's writes, so it belongs to the next one.
-func (l *runLedger) beginWrite(name entityName, host string, op storeOp) *keyWrite {
+//
+// The host's process began at the time started. Its predecessor may have run in memory mode, and left receipts
+// that no write has carried.
+func (l *runLedger) beginWrite(name entityName, host string, started time.Time, op storeOp) *keyWrite {
 	c := op.commit
 	w := &keyWrite{host: host, old: op.old, consumes: slices.Clone(c.Consume), hasJob: len(c.Consume) > 0, began: time.Now()}
 	meta, _ := dedup.ParseMeta(c.Meta) // a host that cannot read it fails the schedule
@@ -201,7 +205,8 @@ func (l *runLedger) beginWrite(name entityName, host string, op storeOp) *keyWri
 	h := l.historyLocked(name)
 	h.writes = append(h.writes, w)
 	for _, run := range h.runs {
-		if run.written || run.failed || run.ended.IsZero() || run.host != host {
+		ownRun := run.host == host && !run.began.Before(started)
+		if run.written || run.failed || run.ended.IsZero() || !ownRun {
 			continue
 		}
 		switch {
@@ -330,6 +335,13 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 	}
 
 	winner := h.winnerOver(lost, conflict)
+	if winner == nil && !l.separated && !again.job && again.host != lost.host {
+		// The second run can be the one that loses: a request ID is repeated at the key's new owner, which has
+		// loaded the state just before the previous owner's commit.
+		if w := h.winnerOver(again, h.conflictOf(again)); w != nil && w.host == lost.host && w.hasCall {
+			winner = w
+		}
+	}
 	switch {
 	case winner == nil:
 		return ""
