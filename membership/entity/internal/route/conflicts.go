@@ -36,6 +36,7 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict)
 	if work >= protocol.SlowUpdate { // it has had its turn
+		c.slow = true
 		c.yieldPlace()
 	}
 	pause := conflictPause(c.conflicts, work)

@@ -12,7 +12,7 @@ import (
 //
 // The key rests only briefly between two jobs, and a slow update takes the whole rest. If the calls polled
 // independently, a quick one could end up behind a slow one in every rest. So the call that has waited longest
-// polls, and the others follow it in order.
+// polls, and the others follow it in order. A call that has lost a slow run follows all of them, even later ones.
 
 const (
 	// heldPoll is the longest pause of the first call. A slow update at the holder halves the key's rest, and the
@@ -47,7 +47,9 @@ type heldCall struct {
 // awaitHold pauses a call that has been refused with protocol.ErrHeld.
 func (c *call) awaitHold(ctx context.Context) {
 	held := &c.router.held
-	c.place = held.refuse(c.key, c.place)
+	if !c.slow {
+		c.place = held.refuse(c.key, c.place)
+	}
 
 	timer := time.NewTimer(heldPoll/2 + rand.N(heldPoll/2))
 	defer timer.Stop()
@@ -56,6 +58,10 @@ func (c *call) awaitHold(ctx context.Context) {
 	case <-ctx.Done():
 	}
 
+	if c.slow {
+		c.awaitOthers(ctx)
+		return
+	}
 	for !c.expired(ctx, 0) {
 		wait := time.Until(held.lastRefusal(c.place).Add(headStart))
 		if wait <= 0 {
@@ -66,6 +72,16 @@ func (c *call) awaitHold(ctx context.Context) {
 		case <-c.place.first:
 			return
 		case <-timer.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// awaitOthers waits until the queue of the call's key is empty.
+func (c *call) awaitOthers(ctx context.Context) {
+	for !c.expired(ctx, 0) && c.router.held.has(c.key) {
+		select {
+		case <-time.After(heldPoll):
 		case <-ctx.Done():
 		}
 	}
@@ -102,6 +118,12 @@ func (h *heldCalls) addLocked(key string) *heldCall {
 	}
 	place.element = place.queue.calls.PushBack(place)
 	return place
+}
+
+func (h *heldCalls) has(key string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.byKey[key] != nil
 }
 
 func (h *heldCalls) lastRefusal(place *heldCall) time.Time {

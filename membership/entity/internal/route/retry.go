@@ -75,6 +75,7 @@ type call struct {
 	conflicts   int
 	cutoff      time.Time // without a deadline, no attempt begins later
 	place       *heldCall // among the calls that wait for a hold of the key, or nil
+	slow        bool      // it has lost a run of protocol.SlowUpdate or longer, and takes no place again
 
 	cancel    context.CancelFunc // of the timeout that limit has added, if any
 	defaulted bool               // the context's deadline is that timeout
