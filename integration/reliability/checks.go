@@ -78,7 +78,7 @@ var checks = []check{
 		shown:   "{kills} kills, {acknowledged} acknowledged writes, memory per node from {memory early:MB} to {memory late:MB}"},
 	{name: "entity-schedules",
 		what:    "Overlapping joins, leaves, restarts and weight changes fail no entity call, and lose or repeat no update",
-		command: long + "-run TestSchedulesOfPlanned ./membership/entity -first-schedule 832000 -schedules 400",
+		command: long + "-run TestSchedulesOfPlanned ./membership/entity -first-schedule 843000 -schedules 400",
 		shown:   "{schedules} schedules, {calls} calls, {observed moves} states moved"},
 	{name: "entity-rollout",
 		what:    "The same holds for real processes, through a rolling restart, joins and leaves",

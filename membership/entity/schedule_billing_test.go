@@ -50,6 +50,9 @@ type invoice struct {
 	optional  bool      // an operator may have dropped it
 	dropped   time.Time // after which it must not start, or zero
 	runs      []string
+	lastHost  *scheduleNode
+	lastRun   time.Time
+	unsaved   bool // that host may have crashed before it saved the run's error
 }
 
 // queued reports whether a message or an alarm pays the invoice.
@@ -57,6 +60,11 @@ func (inv *invoice) queued() bool { return inv.via != payInvoice }
 
 func (inv *invoice) refusal() error {
 	return fmt.Errorf("invoice %d for %s was declined", inv.Invoice, inv.Address)
+}
+
+// hasError reports whether text is the error that the invoice's parked row must show.
+func (inv *invoice) hasError(text string) bool {
+	return strings.Contains(text, inv.refusal().Error()) || text == "" && inv.unsaved
 }
 
 func (inv *invoice) String() string {
@@ -96,6 +104,20 @@ func (m *billingModel) start() (stop func()) {
 		stopLoad()
 		stopOperator()
 	}
+}
+
+// noteCrash records the crash of a host. The adapter saves an error up to a second after it has parked the row.
+func (m *billingModel) noteCrash(n *scheduleNode) {
+	if m == nil || !n.store.adapted {
+		return
+	}
+	m.update(func() {
+		for _, inv := range m.invoices {
+			if inv.lastHost == n && time.Since(inv.lastRun) < time.Second {
+				inv.unsaved = true
+			}
+		}
+	})
 }
 
 // setAlarms gives some keys an alarm of the second release, and half of them also one of the first.
@@ -246,7 +268,7 @@ func (m *billingModel) compare() error {
 			continue
 		}
 		inv := m.invoiceOfLocked(row)
-		if inv == nil || !inv.declined || !row.Parked || !strings.Contains(row.Error, inv.refusal().Error()) {
+		if inv == nil || !inv.declined || !row.Parked || !inv.hasError(row.Error) {
 			row.Request = nil
 			return fmt.Errorf("%v has the row %+v, want only declined invoices that are parked with their errors", inv, row)
 		}

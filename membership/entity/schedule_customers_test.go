@@ -157,6 +157,7 @@ func (m *billingModel) begin(n *scheduleNode, tx anyTx, number int) (*invoice, e
 	defer m.mu.Unlock()
 	inv := m.invoices[number]
 	inv.runs = append(inv.runs, fmt.Sprint(n.c.ID(), " at ", time.Since(m.s.began)))
+	inv.lastHost, inv.lastRun, inv.unsaved = n, time.Now(), false
 	if inv.queued() {
 		m.running[n]++
 		if rule := m.brokenRuleLocked(n, tx, inv); rule != "" {

@@ -27,6 +27,7 @@ const (
 	causeError    rerunCause = "error"    // the handler has returned one
 	causeFault    rerunCause = "fault"    // a crash, an outage, a hung handler or a failed commit
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
+	causeStall    rerunCause = "stall"    // of the link over which the previous owner of a key would learn of its move
 	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
 	causeOverlap  rerunCause = "overlap"  // a separated replica has written the key during a call
 	causeRestore  rerunCause = "restore"  // of a backup
@@ -47,6 +48,7 @@ type runLedger struct {
 	mu      sync.Mutex
 	keys    map[entityName]*keyHistory
 	periods []*excusedPeriod
+	stalls  []linkStall
 	dropped []string // the IDs of the rows that an operator has tried to drop
 }
 
@@ -91,6 +93,20 @@ type keyWrite struct {
 type excusedPeriod struct {
 	cause        rerunCause
 	began, ended time.Time // ended is zero while the period lasts
+}
+
+// A linkStall is a time in which two nodes get no traffic from each other.
+type linkStall struct {
+	nodes        []string
+	began, ended time.Time
+}
+
+// hidesMove reports whether the stall has kept a run's host from hearing the other host for longer than a
+// key's new owner waits for the previous one.
+func (s linkStall) hidesMove(run *handlerRun, other string) bool {
+	const moveNotice = 250 * time.Millisecond
+	between := slices.Contains(s.nodes, run.host) && slices.Contains(s.nodes, other)
+	return between && run.began.Sub(s.began) >= moveNotice && !run.began.After(s.ended)
 }
 
 func newRunLedger() *runLedger {
@@ -235,6 +251,13 @@ func (l *runLedger) excuse(cause rerunCause) (endAfter func(time.Duration)) {
 	}
 }
 
+// noteStall records that the link between two nodes stalls for the next d.
+func (l *runLedger) noteStall(a, b string, d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stalls = append(l.stalls, linkStall{[]string{a, b}, time.Now(), time.Now().Add(d)})
+}
+
 // noteDrop records that an operator is about to drop a row. Even a drop that fails can take effect.
 func (l *runLedger) noteDrop(id string) {
 	l.mu.Lock()
@@ -353,6 +376,8 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 		return causeMove
 	case !winner.hasJob && (winner.hasCall || !l.noOperator): // holds must keep two jobs apart
 		return causeMove
+	case slices.ContainsFunc(l.stalls, func(s linkStall) bool { return s.hidesMove(lost, winner.host) }):
+		return causeStall
 	}
 	return ""
 }

@@ -597,6 +597,7 @@ func (s *schedule) crash(n *scheduleNode, d time.Duration) {
 	n.stopLoad()
 	s.logf("%s: crash for %v", n.c.ID(), d)
 	s.count("crashes")
+	s.billing.noteCrash(n)
 	n.store.cut.Store(true)
 	s.cluster.Kill(n.c.ID())
 	elapse(d)
@@ -640,6 +641,7 @@ func (s *schedule) stallLink() {
 	a, b := nodes[s.rand.IntN(len(nodes))].ID(), nodes[s.rand.IntN(len(nodes))].ID()
 	if d := s.upTo(800 * time.Millisecond); a != b {
 		s.logf("%s-%s: stall for %v", a, b, d)
+		s.runs.noteStall(a, b, d)
 		network.Hold(a, b)
 		s.changes.Go(func() {
 			elapse(d)
