@@ -34,7 +34,7 @@ func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
 		return false
 	}
 	if s.missedTurnLocked(t) {
-		// The later messages go back too, so that none overtakes this one.
+		// The key rests only once its other late rows have been returned too.
 		l := t.lane
 		s.releaseWaitingLocked(func(other *task) bool { return other.lane == l && s.missedTurnLocked(other) })
 		return false
