@@ -209,6 +209,9 @@ func (k *Kernel) dial(ctx context.Context, r route) (p *peer, err error) {
 		return nil, err
 	}
 	l := newLink(k, p, s, c)
+	if relayed, ok := c.(relayedConn); ok {
+		l.carrier = relayed.carrier
+	}
 	if r.id == "" {
 		return p, l.establishDetached(ctx, r)
 	}
@@ -219,12 +222,11 @@ func (k *Kernel) dial(ctx context.Context, r route) (p *peer, err error) {
 func (l *link) establish(ctx context.Context, r route) error {
 	defer l.peer.unexpect()
 	l.dialed, l.dial, l.agreed = r.addr, ctx, make(chan struct{})
-	l.carrier = r.carrier
 	l.peer.join(l)
 	l.start()
 	select {
 	case <-l.agreed:
-		if r.carrier != nil {
+		if l.carrier != nil {
 			l.k.spawn(func() { l.tendRelayed(r) })
 		}
 		return nil
@@ -264,7 +266,7 @@ func errUnconfirmed(ctx context.Context) error {
 func (k *Kernel) dialConfig(r route) session.Local {
 	local := k.handshakeConfig()
 	local.Host, _, _ = net.SplitHostPort(r.addr) // a custom Network may use another address format
-	local.Via, local.Purpose = r.via(), r.purpose
+	local.Via, local.Purpose = r.via, r.purpose
 	return local
 }
 

@@ -17,19 +17,11 @@ import (
 // A route is one way to reach a node.
 type route struct {
 	id, addr string // an empty id accepts any node
-	carrier  *link  // the link to the relay; nil for the direct path
+	via      string // the ID of the relay; empty for the direct path
 
 	connected *atomic.Bool // if not nil, set when the handshake begins
 	retry     bool         // the previous dial failed on every path
 	purpose   session.Purpose
-}
-
-// via returns the ID of the relay, or "" for the direct path.
-func (r route) via() string {
-	if r.carrier == nil {
-		return ""
-	}
-	return r.carrier.about.ID
 }
 
 // isRelayed reports whether l passes through a relay. The end that accepted l knows that
@@ -39,7 +31,7 @@ func (l *link) isRelayed() bool { return l.about.Via != "" }
 // open returns an unauthenticated connection along r.
 func (k *Kernel) open(ctx context.Context, r route) (c net.Conn, err error) {
 	switch {
-	case r.carrier != nil:
+	case r.via != "":
 		c, err = k.openRelayed(ctx, r)
 	case r.id == "": // no request shares this dial, and the caller of Connect may limit its sockets
 		c, err = k.config.Network.Dial(ctx, r.addr)
@@ -58,7 +50,7 @@ func (k *Kernel) openRelayed(ctx context.Context, r route) (net.Conn, error) {
 	defer cancel()
 	near, far := net.Pipe()
 	out := struct{ io.Reader }{far} // hides Close: replies may be unread when this direction ends
-	answer, err := k.Call(ctx, r.via(), relayName, Message{Body: []byte(r.id), Stream: out, Urgent: true})
+	answer, err := k.Call(ctx, r.via, relayName, Message{Body: []byte(r.id), Stream: out, Urgent: true})
 	if err != nil || answer.Stream == nil {
 		near.Close()
 		if err == nil {
@@ -74,13 +66,17 @@ func (k *Kernel) openRelayed(ctx context.Context, r route) (net.Conn, error) {
 		end()
 		return nil, ErrClosed
 	}
-	return relayedConn{near, targetAddr(r.addr)}, nil
+
+	// Only the reply tells which link the call took: the relay may have reconnected since it was chosen.
+	carrier := answer.Stream.(*streamReader).link
+	return relayedConn{Conn: near, remote: targetAddr(r.addr), carrier: carrier}, nil
 }
 
 // A relayedConn is a connection through a relay. Its remote address is the target's.
 type relayedConn struct {
 	net.Conn
-	remote targetAddr
+	remote  targetAddr
+	carrier *link // the link to the relay
 }
 
 func (c relayedConn) RemoteAddr() net.Addr { return c.remote }
@@ -226,13 +222,13 @@ func (s *search) tryRelays(ctx context.Context) (reached bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, max(dialTimeout-after/2, 2*after))
 	defer cancel()
 	var failures []string
-	for _, carrier := range s.carriers() {
-		r := route{id: s.id, addr: s.addr, carrier: carrier}
+	for _, via := range s.relays() {
+		r := route{id: s.id, addr: s.addr, via: via}
 		err := s.try(ctx, r)
 		if err == nil || reasonDial(err) == reasonStatus {
 			return true, err
 		}
-		failures = append(failures, fmt.Sprintf("via %q: %v", r.via(), err))
+		failures = append(failures, fmt.Sprintf("via %q: %v", r.via, err))
 		// The node would count a wrong cookie against the address of every relay.
 		if reasonDial(err) == reasonAuth || s.decided.Load() || ctx.Err() != nil {
 			break
@@ -248,8 +244,8 @@ func (s *search) tryRelays(ctx context.Context) (reached bool, err error) {
 	return false, err
 }
 
-// carriers returns the links to the relays, in the order in which to try them.
-func (s *search) carriers() (links []*link) {
+// relays returns the IDs of the directly linked relays, in the order in which to try them.
+func (s *search) relays() (linked []string) {
 	ids := s.k.relay.Via(s.id)
 	if s.first != "" && slices.Contains(ids, s.first) {
 		ids = append([]string{s.first}, ids...)
@@ -259,13 +255,13 @@ func (s *search) carriers() (links []*link) {
 		if p == nil || id == s.id || id == s.avoid {
 			continue
 		}
-		if l := p.direct.Load(); l != nil && !l.isRelayed() && !slices.Contains(links, l) {
-			if links = append(links, l); len(links) == relaysTried {
+		if l := p.direct.Load(); l != nil && !l.isRelayed() && !slices.Contains(linked, id) {
+			if linked = append(linked, id); len(linked) == relaysTried {
 				break
 			}
 		}
 	}
-	return links
+	return linked
 }
 
 // closedWithin waits at most d for c to be closed, and reports whether it was.

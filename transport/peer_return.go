@@ -22,7 +22,7 @@ const (
 // tendRelayed runs for the life of a link that this node dialed through a relay. It retires
 // the link when the direct path works again, or when its carrier is retired or closes.
 func (l *link) tendRelayed(r route) {
-	k, carrier := l.k, r.carrier
+	k, carrier := l.k, l.carrier
 	ctx, cancel := context.WithCancel(k.ctx)
 	defer cancel()
 	detached := carrier.peer.untilDetached(carrier)

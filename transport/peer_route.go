@@ -114,9 +114,9 @@ func (l *link) replace(r route) {
 	p.mu.Lock()
 	current := p.link == l
 	if current {
-		p.replacing, p.detour = true, r.via()
+		p.replacing, p.detour = true, r.via
 		p.history.NoteBreak(time.Now(), l.k.relay.After)
-		if r.carrier == nil { // only the direct path is left
+		if r.via == "" { // only the direct path is left
 			p.history.ShunUntil(time.Time{})
 		}
 	}
