@@ -233,6 +233,9 @@ func TestPostgresIdleConnections(t *testing.T) {
 
 			fillPool()
 			s.crash()
+			// The silent read has started a search for locks. For 100 ms after its reply, the store is
+			// not idle, and sends a write without a ping.
+			<-time.After(200 * time.Millisecond)
 			if _, err := store.Swap(t.Context(), "kind", "key", 1, nil); outcomeOf(err) != "failed" {
 				t.Errorf("got error %v, want ErrStore for a write that was never sent", err)
 			}
