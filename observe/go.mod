@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270101185141-348582447d40
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270101185141-348582447d40
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270101213050-2a96b233ca75
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270101213050-2a96b233ca75
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
