@@ -108,6 +108,41 @@ func TestNewOwnerWaitsForThePreviousOneToLearnOfAMove(t *testing.T) {
 	})
 }
 
+// Each move postpones the look of n1, so the key leaves and returns between two looks. Only the first
+// move has reached n2 when that starts a job.
+func TestKeyThatReturnsBetweenTwoLooksIsHeld(t *testing.T) {
+	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		n1 := b.Node("n1")
+		reweigh := func(weight int) { b.succeed(n1.Update(t.Context(), membership.Node{ID: "n1", Weight: weight})) }
+		keys := b.keysOwnedBy("n2", "k", 20)
+		reweigh(10)
+		key := keys[slices.IndexFunc(keys, func(key string) bool { return n1.Owner(key) == "n1" })]
+		elapse(5 * time.Second)
+		var j journal
+		b.onDeposit.Store(j.hook(3*time.Second, nil))
+
+		reweigh(1)
+		for b.Node("n2").Owner(key) != "n2" {
+			elapse(time.Millisecond)
+		}
+		b.Network().Hold("n1", "n2")
+		reweigh(10)
+		elapse(200 * time.Millisecond)
+		reweigh(11)
+
+		elapse(60 * time.Millisecond) // n2 has looked
+		b.succeed(deposit.Enqueue(t.Context(), b.store, key, 1))
+		b.hosts["n2"].Wake(key)
+		j.await(t, 1, 90*time.Millisecond)
+		b.Network().Heal("n1", "n2")
+
+		b.enqueueEach(1, key)
+		elapse(15 * time.Second)
+		j.wantFirstAttempts(t, 2)
+		b.wantBalance(key, 2)
+	})
+}
+
 // A message that comes straight from its sender runs without a lease at first.
 func TestUnleasedMessageHoldsItsKeyThroughAMove(t *testing.T) {
 	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
