@@ -28,6 +28,7 @@ const (
 	causeFault    rerunCause = "fault"    // a crash, an outage, a hung handler or a failed commit
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
 	causeStall    rerunCause = "stall"    // of the link over which the previous owner of a key would learn of its move
+	causeLate     rerunCause = "late"     // the previous owner of a key has not learned of its move within moveNotice
 	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
 	causeOverlap  rerunCause = "overlap"  // a separated replica has written the key during a call
 	causeRestore  rerunCause = "restore"  // of a backup
@@ -49,7 +50,8 @@ type runLedger struct {
 	keys    map[entityName]*keyHistory
 	periods []*excusedPeriod
 	stalls  []linkStall
-	dropped []string // the IDs of the rows that an operator has tried to drop
+	views   map[string]ringViews // by kind
+	dropped []string             // the IDs of the rows that an operator has tried to drop
 }
 
 type entityName struct{ kind, key string }
@@ -58,7 +60,7 @@ type entityName struct{ kind, key string }
 type keyHistory struct {
 	runs   []*handlerRun
 	writes []*keyWrite
-	seen   map[string]sighting // the latest of each host
+	seen   map[string][]sighting // by host, oldest first
 }
 
 // A sighting is a version of a key that a host has read or written, in a statement that began at the given time.
@@ -104,13 +106,12 @@ type linkStall struct {
 // hidesMove reports whether the stall has kept a run's host from hearing the other host for longer than a
 // key's new owner waits for the previous one.
 func (s linkStall) hidesMove(run *handlerRun, other string) bool {
-	const moveNotice = 250 * time.Millisecond
 	between := slices.Contains(s.nodes, run.host) && slices.Contains(s.nodes, other)
 	return between && run.began.Sub(s.began) >= moveNotice && !run.began.After(s.ended)
 }
 
 func newRunLedger() *runLedger {
-	return &runLedger{began: time.Now(), keys: make(map[entityName]*keyHistory)}
+	return &runLedger{began: time.Now(), keys: make(map[entityName]*keyHistory), views: make(map[string]ringViews)}
 }
 
 // timeCall returns the context for a call that begins now. Its trace carries that time to the handler.
@@ -159,7 +160,9 @@ func (l *runLedger) begin(name entityName, run *handlerRun) {
 	defer l.mu.Unlock()
 	run.began = time.Now()
 	h := l.historyLocked(name)
-	run.base = h.seen[run.host]
+	if seen := h.seen[run.host]; len(seen) > 0 {
+		run.base = seen[len(seen)-1]
+	}
 	h.runs = append(h.runs, run)
 }
 
@@ -172,7 +175,7 @@ func (l *runLedger) end(ctx context.Context, run *handlerRun, err error) {
 
 func (l *runLedger) historyLocked(name entityName) *keyHistory {
 	if l.keys[name] == nil {
-		l.keys[name] = &keyHistory{seen: make(map[string]sighting)}
+		l.keys[name] = &keyHistory{seen: make(map[string][]sighting)}
 	}
 	return l.keys[name]
 }
@@ -200,7 +203,8 @@ func (l *runLedger) watch(link *faultyStore, host func() string) {
 			w.ended, w.version, w.err = time.Now(), *op.version, err
 		}
 		if err == nil {
-			l.historyLocked(name).seen[host()] = sighting{*op.version, began}
+			h := l.historyLocked(name)
+			h.seen[host()] = append(h.seen[host()], sighting{*op.version, began})
 		}
 		return err
 	})
@@ -235,7 +239,30 @@ func (l *runLedger) beginWrite(name entityName, host string, started time.Time, 
 			w.hasCall = w.hasCall || run.written && !run.job
 		}
 	}
+	if w.hasJob || w.hasCall {
+		h.correctBases(host, op.old)
+	}
 	return w
+}
+
+// correctBases records that the entity on a host commits over the given version, and so has seen no later one.
+// Its host may have read one for another node's Kind.Get, whose mark does not cross the network.
+func (h *keyHistory) correctBases(host string, version uint64) {
+	seen := h.seen[host]
+	last := len(seen) - 1
+	for last >= 0 && seen[last].version > version {
+		last--
+	}
+	if last < 0 || seen[last].version != version {
+		return
+	}
+
+	for _, run := range h.runs {
+		if run.host == host && slices.Contains(seen[last+1:], run.base) {
+			run.base = seen[last]
+		}
+	}
+	h.seen[host] = seen[:last+1]
 }
 
 // excuse begins a period in which any run may be lost. It returns a function that ends the period after a delay.
@@ -324,7 +351,7 @@ func (l *runLedger) check(t *testing.T, counts map[string]int) {
 				counts[prefix+"first-runs"]++
 				continue
 			}
-			if cause := l.causeLocked(h, lost, run); cause != "" {
+			if cause := l.causeLocked(name, lost, run); cause != "" {
 				counts[prefix+"reruns-by-"+string(cause)]++
 				continue
 			}
@@ -340,7 +367,7 @@ func (l *runLedger) check(t *testing.T, counts map[string]int) {
 }
 
 // causeLocked returns the reason that the run lost had to be followed by the run again, or "".
-func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCause {
+func (l *runLedger) causeLocked(name entityName, lost, again *handlerRun) rerunCause {
 	if lost.failed {
 		return causeError
 	}
@@ -351,6 +378,7 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 		}
 	}
 
+	h, views := l.keys[name], l.views[name.kind]
 	conflict := h.conflictOf(lost)
 	wasDropped := func(id string) bool { return slices.Contains(l.dropped, id) }
 	if conflict != nil && slices.ContainsFunc(conflict.consumes, wasDropped) {
@@ -366,6 +394,8 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 		}
 	}
 	switch {
+	case winner == nil && h.conflictOf(again) != nil && views.lostToLateJob(name.key, h, lost, again.host):
+		return causeLate // the second run is the one that has lost
 	case winner == nil:
 		return ""
 	case l.separated:
@@ -378,6 +408,8 @@ func (l *runLedger) causeLocked(h *keyHistory, lost, again *handlerRun) rerunCau
 		return causeMove
 	case slices.ContainsFunc(l.stalls, func(s linkStall) bool { return s.hidesMove(lost, winner.host) }):
 		return causeStall
+	case views.lostToLateJob(name.key, h, lost, winner.host):
+		return causeLate
 	}
 	return ""
 }

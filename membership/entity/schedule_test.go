@@ -429,6 +429,9 @@ func (s *schedule) join() *scheduleNode {
 func (s *schedule) newNode(c *membership.Cluster) *scheduleNode {
 	n := &scheduleNode{c: c, store: s.path.link(s.t, s.store, len(s.nodes)), stopLoad: func() {}}
 	s.runs.watch(n.store, c.ID)
+	for _, kind := range []string{s.kind.Name, customerKind, runJob.Kind} {
+		go s.runs.followRing(s.t.Context(), c, kind)
+	}
 	s.update(func() { s.nodes = append(s.nodes, n) })
 	return n
 }
