@@ -199,11 +199,14 @@ func (l *runLedger) watch(link *faultyStore, host func() string) {
 
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		h := l.historyLocked(name)
 		if isWrite {
 			w.ended, w.version, w.err = time.Now(), *op.version, err
+			if w.hasJob || w.hasCall {
+				h.correctBases(w.host, op.old)
+			}
 		}
 		if err == nil {
-			h := l.historyLocked(name)
 			h.seen[host()] = append(h.seen[host()], sighting{*op.version, began})
 		}
 		return err
@@ -239,13 +242,10 @@ func (l *runLedger) beginWrite(name entityName, host string, started time.Time, 
 			w.hasCall = w.hasCall || run.written && !run.job
 		}
 	}
-	if w.hasJob || w.hasCall {
-		h.correctBases(host, op.old)
-	}
 	return w
 }
 
-// correctBases records that the entity on a host commits over the given version, and so has seen no later one.
+// correctBases records that the entity on a host has just tried to commit over a version, and so has seen no later one.
 // Its host may have read one for another node's Kind.Get, whose mark does not cross the network.
 func (h *keyHistory) correctBases(host string, version uint64) {
 	seen := h.seen[host]
