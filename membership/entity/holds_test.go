@@ -145,6 +145,21 @@ func TestKeyThatReturnsBetweenTwoLooksIsHeld(t *testing.T) {
 
 // A message that comes straight from its sender runs without a lease at first.
 func TestUnleasedMessageHoldsItsKeyThroughAMove(t *testing.T) {
+	t.Run("undisturbed", func(t *testing.T) { testUnleasedHold(t, func(*bank) {}) })
+	t.Run("an operator retries it", func(t *testing.T) {
+		testUnleasedHold(t, func(b *bank) {
+			rows := testenv.Must(b.admin().Pending(b.t.Context(), "account", 10))
+			if len(rows) != 1 {
+				b.t.Fatalf("got the rows %+v, want one", rows)
+			}
+			if found, err := b.admin().Retry(b.t.Context(), "account", rows[0].ID); !found || err != nil {
+				b.t.Fatalf("Retry = %t, %v, want true", found, err)
+			}
+		})
+	})
+}
+
+func testUnleasedHold(t *testing.T, meanwhile func(*bank)) {
 	withPaths(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
 		key := b.keyOf("n2")
 		var j journal
@@ -161,6 +176,7 @@ func TestUnleasedMessageHoldsItsKeyThroughAMove(t *testing.T) {
 		if n := b.leasedRows(); n != 0 {
 			t.Fatalf("got %d leases, want none yet", n)
 		}
+		meanwhile(b)
 		b.enqueueEach(1, key)
 		elapse(15 * time.Second)
 		j.wantFirstAttempts(t, 2)

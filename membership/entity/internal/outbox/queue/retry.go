@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
@@ -20,14 +21,21 @@ func (q *Queue) Retry(ctx context.Context, id string) (found bool, _ error) {
 	}
 
 	// The adapter cannot read a row by its ID, so it misses a lease that begins between these two statements.
-	held, _, err := q.Held(ctx, store.HeldQuery{Within: policy.LeaseTerm(q.config.Timeout)})
+	held, now, err := q.Held(ctx, store.HeldQuery{Within: policy.LeaseTerm(q.config.Timeout), Unleased: true})
 	if err != nil {
 		return false, store.ReadError(err)
 	}
-	if slices.ContainsFunc(held, func(r store.Row) bool { return r.ID == id }) {
+	if slices.ContainsFunc(held, func(r store.Row) bool { return r.ID == id && mayBeRunning(&r, now) }) {
 		return true, nil
 	}
 	return q.config.Client.Retry(ctx, id)
+}
+
+// mayBeRunning reports whether a decoded row is leased, or is a new message, which runs without a lease at first.
+// Such a message has no backoff to end, and holds its key after a move only until it is due.
+func mayBeRunning(r *store.Row, now time.Time) bool {
+	delayed := r.Created.After(now)
+	return r.Status == store.StatusRunning || !delayed && policy.HoldsKey(r, now, now)
 }
 
 // retryConditionally changes a row only if no host has leased it since it was read.
@@ -43,10 +51,11 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 		found = true
 
 		row := store.Decode(rows[0])
+		now := q.config.Client.Now()
 		switch {
-		case row.Status == store.StatusRunning:
+		case mayBeRunning(&row, now):
 			return true, nil
-		case row.Attempts == 0 && row.Created.After(q.config.Client.Now()):
+		case row.Attempts == 0 && row.Created.After(now):
 			// No host takes a row before its time, and the store decides whether a retry advances that.
 			return q.config.Client.Retry(ctx, id)
 		}
