@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,16 +148,26 @@ func TestKeyThatReturnsBetweenTwoLooksIsHeld(t *testing.T) {
 func TestUnleasedMessageHoldsItsKeyThroughAMove(t *testing.T) {
 	t.Run("undisturbed", func(t *testing.T) { testUnleasedHold(t, func(*bank) {}) })
 	t.Run("an operator retries it", func(t *testing.T) {
-		testUnleasedHold(t, func(b *bank) {
-			rows := testenv.Must(b.admin().Pending(b.t.Context(), "account", 10))
-			if len(rows) != 1 {
-				b.t.Fatalf("got the rows %+v, want one", rows)
-			}
-			if found, err := b.admin().Retry(b.t.Context(), "account", rows[0].ID); !found || err != nil {
-				b.t.Fatalf("Retry = %t, %v, want true", found, err)
-			}
-		})
+		testUnleasedHold(t, func(b *bank) { b.retryOnlyRow(b.admin().Retry) })
 	})
+	for _, ahead := range []time.Duration{-3 * time.Second, time.Second} {
+		t.Run(fmt.Sprintf("the store is %v ahead of the operator", ahead), func(t *testing.T) {
+			testUnleasedHold(t, func(b *bank) {
+				b.retryOnlyRow(entity.StoreAdmin{Store: newOperatorsView(b.store.Memory, ahead)}.Retry)
+			})
+		})
+	}
+}
+
+func (b *bank) retryOnlyRow(retry func(ctx context.Context, kind, id string) (bool, error)) {
+	b.t.Helper()
+	rows := testenv.Must(b.admin().Pending(b.t.Context(), "account", 10))
+	if len(rows) != 1 {
+		b.t.Fatalf("got the rows %+v, want one", rows)
+	}
+	if found, err := retry(b.t.Context(), "account", rows[0].ID); !found || err != nil {
+		b.t.Fatalf("Retry = %t, %v, want true", found, err)
+	}
 }
 
 func testUnleasedHold(t *testing.T, meanwhile func(*bank)) {

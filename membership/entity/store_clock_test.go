@@ -97,3 +97,40 @@ func (t steppingTable) Change(ctx context.Context, changes []store.Change) ([]st
 	}
 	return t.QueueTable.Change(ctx, changes)
 }
+
+// An operatorsView is an offsetStore with the parts of a native queue that a retry reads.
+type operatorsView struct {
+	offsetStore
+	store.Native
+}
+
+func newOperatorsView(m *storetest.Memory, ahead time.Duration) *operatorsView {
+	s := &operatorsView{offsetStore: offsetStore{m, ahead}}
+	store.Bind(&s.Native, s, offsetTable{store.TableOf(m), ahead})
+	return s
+}
+
+// An offsetTable is the native queue of an operatorsView.
+type offsetTable struct {
+	store.QueueTable
+	ahead time.Duration
+}
+
+func (t offsetTable) Find(ctx context.Context, ids []string) ([]store.Row, error) {
+	rows, err := t.QueueTable.(store.Finder).Find(ctx, ids)
+	return t.shifted(rows), err
+}
+
+func (t offsetTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
+	rows, now, err := t.QueueTable.Held(ctx, q)
+	return t.shifted(rows), now.Add(t.ahead), err
+}
+
+func (t offsetTable) shifted(rows []store.Row) []store.Row {
+	for i, r := range rows {
+		rows[i].Created = shift(r.Created, t.ahead)
+		rows[i].Due = shift(r.Due, t.ahead)
+		rows[i].StatusDue = shift(r.StatusDue, t.ahead)
+	}
+	return rows
+}

@@ -40,7 +40,7 @@ func mayBeRunning(r *store.Row, now time.Time) bool {
 
 // retryConditionally changes a row only if no host has leased it since it was read.
 func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*q.config.Timeout) // for a read and a write
+	ctx, cancel := context.WithTimeout(ctx, 3*q.config.Timeout) // for two reads and a write
 	defer cancel()
 	var backoff flow.Backoff
 	for {
@@ -51,7 +51,12 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 		found = true
 
 		row := store.Decode(rows[0])
-		now := q.config.Client.Now()
+
+		// An operator's clock may differ from the store's by more than the age of a new message.
+		_, now, err := q.Held(ctx, store.HeldQuery{Keys: []string{row.Key}})
+		if err != nil {
+			return false, store.ReadError(err)
+		}
 		switch {
 		case mayBeRunning(&row, now):
 			return true, nil
