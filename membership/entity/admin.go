@@ -182,7 +182,7 @@ func pendingOf(r admin.Reply) (rows []Pending) {
 
 // Retry ends the backoff of a message or an alarm that [Admin.Pending] lists for a kind, and
 // reports whether it exists. A parked one starts over, with no attempts. A running one is left alone, and so
-// is a message sent in the last 2 s, unless the Store is no [LeaseStore].
+// is a new message whose first attempt may be running, unless the Store is no [LeaseStore].
 func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.RetryEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err
