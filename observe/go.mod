@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270102002007-9c4c9f9f29e1
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270102004340-7da7fa51aed2
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270101213050-2a96b233ca75
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
