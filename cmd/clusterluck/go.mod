@@ -6,8 +6,8 @@ require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
 	github.com/clusterluck/clusterluck v0.0.0-20270101185207-563397886104
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270102002020-4bfcd0b7f9f5
-	github.com/clusterluck/clusterluck/observe v0.0.0-20270102002020-4bfcd0b7f9f5
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270102004349-81fe77f86bee
+	github.com/clusterluck/clusterluck/observe v0.0.0-20270102004349-81fe77f86bee
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270101213110-eb0af9e8fe63
 	github.com/go-sql-driver/mysql v1.10.0
 	github.com/jackc/pgx/v5 v5.13.0
