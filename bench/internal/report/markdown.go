@@ -148,6 +148,10 @@ func (r Row) quotient(base Num) string {
 	if len(r.Ratios) < minRounds || q.None() || q == 0 {
 		return "-"
 	}
+	// A difference, such as the growth of a heap, can be negative. Its ratio means nothing.
+	if r.Ours < 0 || base < 0 || low < 0 {
+		return "-"
+	}
 	if !strings.HasPrefix(r.RatioOf, "ours/") {
 		low, high = 1/high, 1/low
 	}

@@ -137,6 +137,12 @@ func TestMarkdownRatiosAgreeWithTheirValues(t *testing.T) {
 		"| 1 ns | few 266 ns | - |": func(r *report.Row) {
 			r.Against(7, series("ours", 1, 1), []measure.Series{series("few", 232, 300)})
 		},
+		"| 2 ns | negative -2 ns | - |": func(r *report.Row) {
+			r.AtMost(7, "negative", ours, series("negative", -1, -2, -3))
+		},
+		"| 2 ns | once negative 2 ns | - |": func(r *report.Row) {
+			r.AtMost(7, "once negative", ours, series("once negative", -1, 2, 3))
+		},
 	} {
 		row := report.NewRow("owner", "ns")
 		compare(&row)
