@@ -40,7 +40,7 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 			*b = o.link.appendMark(*b, p.Mark(now))
 		}
 		data = data[n:]
-		o.flushSoon()
+		o.unlockAndFlushSoon()
 	}
 	return nil
 }
@@ -65,10 +65,10 @@ func (o *outbox) lockForData(ctx context.Context, p *pace.Pacer) (int, time.Time
 			// The limit is now below the bytes sent since the last mark. Send a mark, so that the peer
 			// confirms them.
 			*b = o.link.appendMark(*b, p.Mark(now))
-			o.flushSoon()
+			o.unlockAndFlushSoon()
 			continue
 		}
-		if err := o.waitCapacity(ctx, limit); err != nil && ctx.Err() != nil {
+		if err := o.unlockAndWait(ctx, limit); err != nil && ctx.Err() != nil {
 			return 0, now, ctxError(ctx)
 		}
 	}
@@ -102,10 +102,10 @@ func (o *outbox) sendEnd(s *outStream, cause error) error {
 			b.ends++
 			b.lanes[laneBulk] = wire.Append(b.lanes[laneBulk], &m)
 			s.whole.Store(cause == nil) // under o.mu: link.fail fails the outbox before it counts complete streams
-			o.flushSoon()
+			o.unlockAndFlushSoon()
 			return nil
 		}
-		if err := o.waitCapacity(context.Background(), nil); err != nil {
+		if err := o.unlockAndWait(context.Background(), nil); err != nil {
 			return err
 		}
 	}
