@@ -71,7 +71,7 @@ func TestRingbenchRebuildsRingFromMemberLists(t *testing.T) {
 				var stderr bytes.Buffer
 				cmd := exec.Command(ringbench, "plan", "--from", "-", "--to", live)
 				cmd.Stdin, cmd.Stderr = strings.NewReader(list), &stderr
-				if out, err := cmd.Output(); err != nil || !bytes.Contains(out, []byte("Nothing moves")) {
+				if out, err := cmd.Output(); err != nil || !bytes.Contains(out, []byte("No key changes its owner")) {
 					t.Errorf("%s: %s -o %s prints\n%.600s\nwhich gives %v\n%s%s", name, verb, format, list, err, out, &stderr)
 				}
 			}

@@ -175,14 +175,18 @@ func compareSummary(res *compare.Result) []string {
 	if r := largest[compare.Better]; better > 0 {
 		lines = append(lines, fmt.Sprintf("Largest improvement: %s %s, %s.", r.Config, r.Metric, change(&r)))
 	}
-	advice := "either version will do; no difference is significant."
+	scope := "."
+	if res.Unmatched > 0 {
+		scope = " in the shared rows."
+	}
+	advice := "either version will do; no difference is significant" + scope
 	switch {
 	case worse > 0:
 		advice = "investigate " + plural(worse, "regression") + " before adopting the new version."
 	case compareWarning(res) != "":
 		advice = "measure both versions again, with the same flags on one idle machine."
 	case better > 0:
-		advice = "adopt the new version; nothing is significantly worse."
+		advice = "adopt the new version; nothing is significantly worse" + scope
 	}
 	return append(lines, "Recommendation: "+advice)
 }

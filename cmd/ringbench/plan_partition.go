@@ -19,7 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/atomicfile"
 )
 
-// tableFlags are the flags of plan that apply only to a partition table.
+// tableFlags are the flags of plan for a partition table. Only --rf also applies to a ring.
 type tableFlags struct {
 	partitions int
 	replicas   int
@@ -32,7 +32,7 @@ type tableFlags struct {
 func (f *tableFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.IntVar(&f.partitions, "partitions", 0, "number of partitions; plans a partition table instead of a ring")
-	flags.IntVar(&f.replicas, "rf", 3, "for a partition table: replication factor")
+	flags.IntVar(&f.replicas, "rf", 3, "replication factor; the default applies only to a partition table")
 	flags.Uint64Var(&f.seed, "table-seed", 0, "for a partition table: seed of its placement")
 	flags.StringSliceVar(&f.drain, "drain", nil, "for a partition table: `IDs` of nodes that stay listed but hold no partitions")
 	flags.StringVar(&f.write, "write", "", "for a partition table: `file` for the new table, as JSON, or binary if the name ends in .bin")

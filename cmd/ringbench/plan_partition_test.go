@@ -92,7 +92,7 @@ func TestPartitionPlansExplainTheirProblems(t *testing.T) {
 		{0, "plan --from drained.json --to lone --drain b", "with the same --to and --drain"},
 		{2, lists + "--partitions 8 --write json", "--write names a file"},
 		{2, lists + "--partitions 8 --write t.csv", "use .json or .bin"},
-		{2, lists + "--rf 2", "add --partitions"},
+		{2, lists + "--table-seed 2", "add --partitions"},
 		{2, lists + "--write x.json", "add --partitions"},
 		{2, lists + "--partitions 8 --points 5", "only to a ring"},
 		{2, lists + "--partitions 8 --drain nobody", "nobody"},

@@ -36,8 +36,11 @@ func (e *env) planSchemes(cmd *cobra.Command, p *planCommand) error {
 			return cli.Usagef("--%s applies only to the ring, and neither side uses it; options of a scheme follow its name, as in groupcache:points=100", name)
 		}
 	}
+	if err := e.rejectFlags(cmd, "cannot be combined with a scheme, whose plan covers owners only", "rf"); err != nil {
+		return err
+	}
 	const encodedOnly = "cannot be combined with a scheme; write the table with plan --partitions --write, and pass that file"
-	if err := e.rejectFlags(cmd, encodedOnly, "partitions", "rf", "table-seed", "drain", "write", "steps"); err != nil {
+	if err := e.rejectFlags(cmd, encodedOnly, "partitions", "table-seed", "drain", "write", "steps"); err != nil {
 		return err
 	}
 	from, err := e.placement(p.from, p.fromScheme, p.ring)
@@ -162,13 +165,13 @@ func writeSample(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	t.line("needless  %9s  between nodes whose weights did not change", percent(*p.Needless))
 	t.line("")
 	planNodes(t, p, top)
-	planFlows(t, p, top)
+	planFlows(t, p.Flows, top)
 	planHot(t, k)
 	for _, s := range []plan.Side{p.From, p.To} {
 		if s.Ties > 0 {
 			t.line("%s: nodes share %s under %s, so their order matters.", s.Name, plural(s.Ties, "position"), s.Scheme)
 		}
 	}
-	t.line("Keys that move: %s of %s. This is a sample; other keys give other shares.", report.Group(k.Moved), report.Group(k.Distinct))
+	t.line("Keys that change owner: %s of %s. This is a sample; other keys give other shares.", report.Group(k.Moved), report.Group(k.Distinct))
 	return t.err
 }

@@ -20,6 +20,7 @@ func writeReplay(t *printer, r *replay.Result, top int) {
 	replayEvents(t, r, top)
 	replayTotals(t, r, top)
 	t.line("%s", replayVerdict(r))
+	t.line("Each request counts on one node; ringbench plan --rf N shows the loads and moves of replicas.")
 }
 
 func replayWindows(t *printer, r *replay.Result, top int) {
@@ -122,7 +123,7 @@ func replayVerdict(r *replay.Result) string {
 		for _, c := range r.Events {
 			moved += c.MovedShare
 		}
-		s += fmt.Sprintf(" The %s moved %s of all keys in total.", plural(len(r.Events), "event"), percent(moved))
+		s += fmt.Sprintf(" The %s changed the owners of %s of all keys in total.", plural(len(r.Events), "event"), percent(moved))
 	}
 	return s
 }

@@ -24,7 +24,8 @@ balance, the keys moved when nodes join, leave or change weight, build time, mem
 and replica selection.
 
 The table marks the best value of each column with *, along with any value within noise
-of it. Peak load is the busiest node's load divided by its fair share. Needless moves
+of it. Peak load is the busiest owner's load divided by its fair share. Replica load, the
+metric peak-replica, is the same with each key on all its --rf replicas. Needless moves
 are keys that moved between unchanged nodes. The recommendation skips algorithms that
 have a limit, such as removing only the last node or moving keys needlessly. Among the
 rest, doubling the lookup time must lower the peak load by 5%.

@@ -109,6 +109,25 @@ func byChange(nodes []plan.Node) []plan.Node {
 	return nodes
 }
 
+// firstSorted returns the first n elements of list in the given order, without sorting the
+// others. N must be positive.
+func firstSorted[T any](list []T, n int, order func(a, b T) int) []T {
+	var first []T
+	trimmed := false
+	for _, v := range list {
+		if trimmed && order(v, first[n-1]) >= 0 {
+			continue
+		}
+		first = append(first, v)
+		if len(first)/2 >= n {
+			slices.SortFunc(first, order)
+			first, trimmed = first[:n], true
+		}
+	}
+	slices.SortFunc(first, order)
+	return first[:min(n, len(first))]
+}
+
 // flowEnds returns the source and destination nodes of flows, each in ID order.
 func flowEnds(flows []plan.Flow) (froms, tos []string) {
 	for _, f := range flows {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
@@ -19,7 +20,12 @@ func (e escapedJSON) Write(text []byte) (int, error) {
 	// Escaping line by line avoids another copy of a large result.
 	b := bufio.NewWriter(e.w)
 	for line := range bytes.Lines(text) {
-		_, _ = b.Write(escape.JSON(line)) // Flush reports the error
+		if slices.ContainsFunc(line, mayNeedEscape) {
+			line = escape.JSON(line)
+		}
+		_, _ = b.Write(line) // Flush reports the error
 	}
 	return len(text), b.Flush()
 }
+
+func mayNeedEscape(c byte) bool { return c > '~' || c < ' ' && c != '\n' }

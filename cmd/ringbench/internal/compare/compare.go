@@ -18,8 +18,8 @@
 // A row that cannot be judged states the reason, and is never reported as
 // different. This applies to timings from a busy machine or a different processor,
 // with too few samples, or on different keys or clocks; to any value measured with
-// different node weights; and to metrics for which neither lower nor higher is
-// better.
+// different node weights; to the spread of replicas at different replication factors;
+// and to metrics for which neither lower nor higher is better.
 package compare
 
 import (
@@ -84,6 +84,7 @@ const (
 	whyBusy    = "the machine was busy"
 	whyKeys    = "other keys"
 	whyWeights = "other weights"
+	whyFactor  = "another replication factor"
 	whyClock   = "other clocks"
 	whyFew     = "too few samples"
 	whyNear    = "1.00 is perfect, less is not better"
@@ -262,6 +263,9 @@ func ofKeys(metric string) bool {
 	return metric == "lookup" || strings.HasPrefix(metric, "top")
 }
 
+// ofFactor reports whether a metric depends on the replication factor, although its name omits it.
+func ofFactor(metric string) bool { return metric == "peak-replica" || metric == "zone-crowding" }
+
 // nearOne reports whether the ideal value of r is 1. Older files mark such rows as
 // lower-is-better.
 func nearOne(r *result.Row) bool {
@@ -285,6 +289,8 @@ func (c *comparer) exact(row *Row, was, now *result.Row) {
 		row.Why = whyWeights
 	case !c.sameKeys && now.Metric != "bytes":
 		row.Why = whyKeys
+	case c.before.Settings.Replicas != c.after.Settings.Replicas && ofFactor(now.Metric):
+		row.Why = whyFactor
 	case nearOne(now):
 		row.Why = whyNear
 	case row.Delta != 0:

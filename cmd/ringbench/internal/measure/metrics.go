@@ -78,7 +78,7 @@ type Metric struct {
 }
 
 // Metrics returns every placement metric, in report order. In a result, topN has
-// the number of replicas in place of N, as in top3. Moves and preference lists are
+// the number of replicas in place of N, as in top3. Moves and faulty preference lists are
 // counted on an even sample of at most 200,000 distinct keys.
 func Metrics() []Metric {
 	return []Metric{
@@ -88,7 +88,8 @@ func Metrics() []Metric {
 		{"topN-allocs", Replicas, "allocs/op", "lower", false, "allocations per replica lookup"},
 		{"replica-faults", Replicas, "keys", "lower", false, "keys whose preference list repeats a node, is too short, or repeats a zone while another is unused; must be 0"},
 		{"zone-crowding", Replicas, "ratio", "lower", false, "share of keys for which AppendZoneOwners puts more replicas in one zone than necessary; measured if replicas outnumber zones"},
-		{"peak", Balance, "x mean", "lower", false, "load of the busiest node divided by its fair share, for your keys"},
+		{"peak-replica", Replicas, "x mean", "lower", false, "load of the busiest node divided by its fair share, when each of your keys counts on all its replicas; only algorithms with zones spread them over zones"},
+		{"peak", Balance, "x mean", "lower", false, "load of the busiest owner divided by its fair share, for your keys"},
 		{"cv", Balance, "ratio", "lower", false, "standard deviation of load divided by fair share, for your keys"},
 		{"chi2", Balance, "x freedom", "lower", false, "chi-squared of distinct keys per node, divided by the degrees of freedom; random placement gives 1"},
 		{"arc-peak", Balance, "x mean", "lower", false, "largest share of the hash space owned by a node, divided by its fair share"},

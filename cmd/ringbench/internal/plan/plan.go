@@ -1,6 +1,7 @@
 // Package plan computes the key movement when one ring replaces another: the exact
 // share of keys that move, the minimum for any balanced placement, and the effect
-// on a set of real keys. [Partitions] does the same for partition tables.
+// on a set of real keys. [MakeReplicated] adds the keys' replicas, and [Partitions]
+// compares partition tables.
 //
 // It only reads its arguments and keeps no state.
 package plan
@@ -36,6 +37,8 @@ type Plan struct {
 	Flows    []Flow   `json:"flows"` // largest first; nil with several probes
 	Nodes    []Node   `json:"nodes"` // all of both sides, in id order
 	Keys     *Keys    `json:"keys,omitempty"`
+	// Replicas is set by [MakeReplicated]. The fields above describe only owners.
+	Replicas *Replicas `json:"replicas,omitempty"`
 	// Table is set by [Partitions].
 	Table *Table `json:"table,omitempty"`
 }
@@ -66,6 +69,14 @@ type Flow struct {
 	From  string  `json:"from"`
 	To    string  `json:"to"`
 	Share float64 `json:"share"`
+}
+
+// LargerFlow orders flows by descending share, and then by their nodes.
+func LargerFlow(a, b Flow) int {
+	if a.Share != b.Share {
+		return cmp.Compare(b.Share, a.Share)
+	}
+	return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 }
 
 // A Node describes one node before and after the change. Its weight is 0 on a side
@@ -115,14 +126,20 @@ func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName str
 		p.Needless = &needless
 	}
 	if set != nil {
-		if p.Keys, err = count(ctx, from, to, set, hot, changes, progress, nil); err != nil {
+		if err := p.countKeys(ctx, from, to, set, hot, progress, nil); err != nil {
 			return nil, err
-		}
-		if p.Exact {
-			p.Keys.compare(p.Moved)
 		}
 	}
 	return p, nil
+}
+
+// countKeys sets Keys for two rings.
+func (p *Plan) countKeys(ctx context.Context, from, to *hashring.Snapshot, set *keys.Tally, hot int, progress func(n int64), visit visitor) (err error) {
+	p.Keys, err = count(ctx, from, to, set, hot, changesOf(p.Nodes), progress, visit)
+	if err == nil && p.Exact {
+		p.Keys.compare(p.Moved)
+	}
+	return err
 }
 
 // setOptimum computes Optimum and Ratio from Nodes and Moved.

@@ -26,7 +26,7 @@ func Sample(ctx context.Context, from, to Placement, set *keys.Tally, hot int, p
 	p := &Plan{From: from.Side, To: to.Side, Sampled: true, Nodes: pair(from.Nodes, to.Nodes), Flows: []Flow{}}
 	before, after, flows := map[string]int{}, map[string]int{}, map[Flow]int{}
 	var err error
-	p.Keys, err = count(ctx, from, to, set, hot, changesOf(p.Nodes), progress, func(was, now string) {
+	p.Keys, err = count(ctx, from, to, set, hot, changesOf(p.Nodes), progress, func(_ keys.Count, was, now string) {
 		before[was]++
 		after[now]++
 		if was != now {
@@ -52,9 +52,7 @@ func (p *Plan) setFlows(counts map[Flow]int, total int) {
 	for f, n := range counts {
 		p.Flows = append(p.Flows, Flow{f.From, f.To, share(n, total)})
 	}
-	slices.SortFunc(p.Flows, func(a, b Flow) int {
-		return cmp.Or(cmp.Compare(b.Share, a.Share), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
-	})
+	slices.SortFunc(p.Flows, LargerFlow)
 }
 
 // pair lists the nodes of both sides in ID order. Schemes differ in their points, so

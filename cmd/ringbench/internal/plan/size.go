@@ -7,24 +7,47 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // Fits returns an error if building both rings and calling [Make] would exceed
-// the available memory. AsJSON includes the memory for encoding the plan.
-func Fits(from, to *topology.Topology, asJSON bool) error {
+// the available memory. AsJSON includes the memory for encoding the plan. Factor is
+// that of [MakeReplicated], or 0.
+func Fits(from, to *topology.Topology, factor int, asJSON bool) error {
 	a, b := from.Size(), to.Size()
 	records := float64(max(a.Nodes, b.Nodes))
 	if a.Probes == 1 {
 		records += flows(from, to)
 	}
+	extra := recordBytes(asJSON) * records
+	if factor > 0 {
+		extra += replicatedBytes(a, b, from.Options.Layout, factor, asJSON)
+	}
 	name := from.Name
 	if a.Bytes() < b.Bytes() {
 		name, a, b = to.Name, b, a
 	}
-	if err := a.Check(b.Bytes() + a.DiffBytes() + b.DiffBytes() + recordBytes(asJSON)*records); err != nil {
+	if err := a.Check(b.Bytes() + a.DiffBytes() + b.DiffBytes() + extra); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
+}
+
+// replicatedBytes estimates the memory that [MakeReplicated] needs in addition to [Make].
+func replicatedBytes(a, b topology.Size, layout hashring.Layout, factor int, asJSON bool) float64 {
+	pointBytes := 32.0
+	if layout == hashring.Clusterluck {
+		pointBytes = 256 // listing its points keeps all their labels
+	}
+
+	// Neighboring ranges differ by one replica, so a point starts about one flow.
+	points, nodes := a.Points()+b.Points(), float64(a.Nodes+b.Nodes)
+	flows := points
+	if a.Probes > 1 {
+		points, flows = 0, replicaSample*float64(factor)
+	}
+	flows = min(flows, float64(a.Nodes)*float64(b.Nodes))
+	return pointBytes*points + recordBytes(asJSON)*(nodes+flows)
 }
 
 // SampleFits is like [Fits] for [Sample], whose placements are already in memory.

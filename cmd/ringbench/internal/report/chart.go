@@ -44,6 +44,7 @@ func chartTitles(s *sheet) [][2]string {
 	}
 	return append(titles,
 		[2]string{"peak", "Peak load"},
+		[2]string{"peak-replica", "Peak replica load"},
 		[2]string{"moved-add", "Keys moved when a node joins"},
 		[2]string{"bytes", "Memory"},
 		[2]string{"build", "Build"},

@@ -71,7 +71,7 @@ func TestSummary(t *testing.T) {
 		{"within noise", pair(20, 20.1), "ring at 20.0 ns, within noise of jump."},
 		{"unreliable and close", with(pair(20, 30), busy), "ring at ~20.0 ns, within noise of jump."},
 		{"unreliable and far apart", with(pair(20, 200), busy), "10.0x faster than jump."},
-		{"lowest peak", sample(), "Lowest peak load: jump at 1.10x the fair share."},
+		{"lowest peak", sample(), "Lowest owner peak: jump at 1.10x the fair share."},
 		{"tied peak", pair(20, 40), "ring at 1.20x the fair share, tied with jump."},
 		{"few keys", detail("effective", 1000), "chance alone gives 1.96x"},
 		{"hot key", detail("hottest_key", 0.02), "the hottest key alone is 2.00x"},

@@ -80,8 +80,8 @@ func (s *sheet) view(nodes int) view {
 		}
 		return rowColumn(title, metric, rows)
 	}
-	v.add(true, column("lookup", "lookup"), margins, column("peak load", "peak"), rowColumn("needless moves", allNeedless, moves),
-		column("zone crowding", "zone-crowding"), column("memory", "bytes"), column("build", "build"))
+	v.add(true, column("lookup", "lookup"), margins, column("peak load", "peak"), column("replica load", "peak-replica"),
+		rowColumn("needless moves", allNeedless, moves), column("zone crowding", "zone-crowding"), column("memory", "bytes"), column("build", "build"))
 	// A run of a few metric groups has space for their other columns.
 	v.add(len(v.columns) <= 3, column(strings.TrimPrefix(s.top(), "top")+" replicas", s.top()), column("load stddev", "cv"),
 		column("moved on join", "moved-add"), column("add node", "add"), column("remove node", "remove"))

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+)
+
+// zonedNodes returns a topology with zones of the given sizes.
+func zonedNodes(sizes ...int) string {
+	var b strings.Builder
+	for zone, size := range sizes {
+		for i := range size {
+			fmt.Fprintf(&b, "n%d-%d 1 zone%[1]d\n", zone, i)
+		}
+	}
+	return b.String()
+}
+
+const runReplicas = "run --algo ring --probes 1 --only replicas --keys seq:n=3000 --topology nodes" + quick
+
+func TestRunBlamesOnlyUnequalZones(t *testing.T) {
+	workFolder(t)
+	for _, tt := range []struct {
+		zones  []int
+		flags  string
+		blamed bool
+	}{
+		{[]int{3, 3, 1}, "", true},
+		{[]int{3, 3, 3, 1}, "", true},
+		{[]int{3, 3, 1}, " --rf 1 --points 2", false},
+		{[]int{3, 3, 1}, " --rf 8", false},
+		{[]int{2, 2, 2, 2}, " --points 2", false},
+	} {
+		writeFiles(t, map[string]string{"nodes": zonedNodes(tt.zones...)})
+		stdout, _ := expect(t, 0, runReplicas+tt.flags)
+		if !strings.Contains(stdout, "replica load") || strings.Contains(stdout, "unequal zones") != tt.blamed {
+			t.Errorf("zones of %v%s: want them blamed: %v, got\n%s", tt.zones, tt.flags, tt.blamed, stdout)
+		}
+	}
+}
+
+func TestPeakReplicaLoadIsReportedLimitedAndCompared(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{
+		"nodes":  zonedNodes(3, 3, 1), // the lone node holds every key: 7/3 of its share
+		"kept":   `{"limits": [{"metric": "peak-replica", "max": 2.34}, {"metric": "replica-*", "max": 0}]}`,
+		"broken": `{"limits": [{"metric": "peak-replica", "max": 2.33}]}`,
+	})
+	expect(t, 0, runReplicas+" --budget kept -o three.json")
+	expect(t, 8, runReplicas+" --budget broken")
+	for _, format := range []string{"table", "json", "csv", "md", "html"} {
+		if stdout, _ := expect(t, 0, "report three.json --output "+format); !strings.Contains(stdout, "2.33") {
+			t.Errorf("%s lacks the peak replica load:\n%s", format, stdout)
+		}
+	}
+
+	expect(t, 0, runReplicas+" --rf 2 -o two.json")
+	if stdout, _ := expect(t, 0, "compare two.json three.json"); !strings.Contains(stdout, "another replication factor") {
+		t.Errorf("compare judges the loads of different replication factors:\n%s", stdout)
+	}
+}
+
+// A plan with replicas should take at most five times as long as one without, and ten times
+// the nodes at most 15 times as long.
+func BenchmarkPlanNewZone(b *testing.B) {
+	b.Chdir(b.TempDir())
+	for _, nodes := range []int{1000, 10_000} {
+		n := nodes / 4
+		for name, text := range map[string]string{"old": zonedNodes(n, n, n), "new": zonedNodes(n, n, n, n)} {
+			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+				b.Fatal(err)
+			}
+		}
+		for _, flags := range []string{"", "--rf 3"} {
+			b.Run(fmt.Sprintf("nodes=%d/replicas=%v", nodes, flags != ""), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					if code := run(strings.Fields("plan --from old --to new "+flags), nil, io.Discard, io.Discard); code != 0 {
+						b.Fatalf("exit code %d", code)
+					}
+				}
+			})
+		}
+	}
+}
