@@ -28,6 +28,13 @@ func (p *peer) beginGraceLocked() {
 	p.grace = timer
 }
 
+// isKnownSilentLocked reports whether new dialing only continues the unanswered attempts that
+// MaxRetries has ended, and so gets no grace period. That evidence expires after the longest backoff,
+// because the node may have recovered. A refusal does not count: another costs only a round trip.
+func (p *peer) isKnownSilentLocked() bool {
+	return p.gaveUp && !isRefused(p.failed) && time.Since(p.failedAt) < p.k.config.Backoff.Max
+}
+
 // endGraceLocked ends the grace period, if there is one.
 func (p *peer) endGraceLocked() {
 	if p.grace != nil {
