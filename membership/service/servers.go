@@ -1,0 +1,70 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A pendingServer has a mailbox, but has not run its init function.
+type pendingServer struct {
+	proceed chan bool     // receives whether to run the init function
+	done    chan struct{} // closed once server and err are set
+	server  *genserver.Server
+	err     error
+}
+
+// registerServers creates the mailboxes of Config.Servers. Other members have queued casts during a
+// restart, and send them as soon as they are linked.
+func (s *service) registerServers(k *transport.Kernel) {
+	for _, name := range slices.Sorted(maps.Keys(s.Servers)) {
+		p := &pendingServer{proceed: make(chan bool, 1), done: make(chan struct{})}
+		s.pending = append(s.pending, p)
+		registered := make(chan struct{})
+		go func() {
+			defer close(p.done)
+			p.server, p.err = genserver.Start(k, name, func(ctx context.Context, server *genserver.Server) error {
+				close(registered)
+				if !<-p.proceed {
+					return transport.ErrStopped
+				}
+				return s.Servers[name](ctx, server)
+			})
+		}()
+
+		select {
+		case <-registered:
+		case <-p.done: // initServers reports the error
+		}
+	}
+}
+
+// initServers runs the init functions in order, until one fails.
+func (s *service) initServers() error {
+	defer s.abandonServers()
+	for len(s.pending) > 0 {
+		p := s.pending[0]
+		s.pending = s.pending[1:]
+		p.proceed <- true
+		<-p.done
+		if p.err != nil {
+			return p.err
+		}
+		s.servers = append(s.servers, p.server)
+		go s.watch(p.server, fmt.Sprintf("server %q", p.server.Name()))
+	}
+	return nil
+}
+
+// abandonServers ends the servers that have not run their init functions.
+func (s *service) abandonServers() {
+	for _, p := range s.pending {
+		p.proceed <- false
+		<-p.done
+	}
+	s.pending = nil
+}
