@@ -121,7 +121,7 @@ func mutualTLS(t *testing.T, host string) *tls.Config {
 
 // Under random faults, no request is delivered twice, nothing hangs, and every loss is reported.
 func TestSeeds(t *testing.T) {
-	n := testenv.Size(5, 100, 3000)
-	transporttest.Seeds(t, 1, n)
+	n := countSeeds(5, 100, 3000)
+	transporttest.Seeds(t, *firstSeed, n)
 	t.Attr("seeds", strconv.Itoa(n))
 }

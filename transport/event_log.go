@@ -9,11 +9,16 @@ import (
 // the local Server for fullAfter.
 const serverFull EventKind = -1
 
+// streamsFull is another such event: a request or reply to Node has waited for a stream slot.
+const streamsFull EventKind = -2
+
 // describeEvent returns the level and the message with which e is logged.
 func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 	switch {
 	case e.Kind == serverFull:
 		return slog.LevelWarn, "a server is full, and delays the casts of its senders"
+	case e.Kind == streamsFull:
+		return slog.LevelWarn, "a connection has reached its limit on streams, and further ones wait"
 	case e.Kind == GaveUp:
 		return slog.LevelWarn, "stopped redialing after too many failed attempts"
 	case e.Kind == LinkUp, e.Kind == LinkDown:
@@ -51,7 +56,7 @@ func (k *Kernel) logEvent(e *Event) {
 			args = append(args, name, value)
 		}
 	}
-	if level >= slog.LevelWarn && e.Kind != serverFull {
+	if level >= slog.LevelWarn && e.Kind != serverFull && e.Kind != streamsFull {
 		add("event", e.Kind.String()) // so that a search for the kind finds the line
 	}
 	add("server", e.Server)

@@ -57,6 +57,7 @@ func (o *outbox) lockForData(ctx context.Context, p *pace.Pacer) (int, time.Time
 		var limit *timeLimit
 		switch n, wait := p.Allow(now); {
 		case len(*b) > laneMax-pieceMax:
+			// Wait until the writer takes the batch.
 		case n > 0:
 			return n, now, nil
 		case wait > 0:
@@ -68,6 +69,8 @@ func (o *outbox) lockForData(ctx context.Context, p *pace.Pacer) (int, time.Time
 			o.unlockAndFlushSoon()
 			continue
 		}
+
+		// The limit only ends a pause of the pacer, so its timeout is not an error.
 		if err := o.unlockAndWait(ctx, limit); err != nil && ctx.Err() != nil {
 			return 0, now, ctxError(ctx)
 		}

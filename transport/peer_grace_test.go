@@ -262,10 +262,12 @@ func TestSustainedBacklogOfCallsDoesNotStarveCasts(t *testing.T) {
 	tests := []struct {
 		name                string
 		callers, call, cast int
+		urgent              bool
 	}{
-		{"the calls exceed the window", 100, 60_000, 10},
-		{"the calls exceed only the share of casts", 56, 60_000, 10},
-		{"chunked", 30, 200_000, 300_000},
+		{"the calls exceed the window", 100, 60_000, 10, false},
+		{"urgent calls", 100, 60_000, 10, true},
+		{"the calls exceed only the share of casts", 56, 60_000, 10, false},
+		{"chunked", 30, 200_000, 300_000, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -275,7 +277,7 @@ func TestSustainedBacklogOfCallsDoesNotStarveCasts(t *testing.T) {
 				defer load.Wait()
 				ctx, cancel := contextFor(w, 20*time.Second)
 				defer cancel()
-				request := transport.Message{Body: make([]byte, tt.call)}
+				request := transport.Message{Body: make([]byte, tt.call), Urgent: tt.urgent}
 				for range tt.callers {
 					load.Go(func() {
 						var err error

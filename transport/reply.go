@@ -51,15 +51,29 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader, buffered bool) 
 
 // replyLong sends, in the background, a reply that has a stream or a chunked body.
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
-	if !l.outs.owe(owedFor(body, stream), max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)) {
+	owed := owedFor(body, stream)
+	most := max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)
+	ctx, ok := l.outs.beginReply(corr, owed, most)
+	if !ok {
 		l.answerError(corr, codeRepliesFull, errRepliesFull.Error(), nil)
 		return errRepliesFull
 	}
+
 	body = bytes.Clone(body)
 	l.k.spawnLoose(func() {
-		if err := l.sendLong(corr, body, stream); err != nil {
-			closeReader(stream)
+		if stream == nil {
+			l.sendReplyBody(ctx, corr, body)
+			l.outs.endReply(corr, owed)
+			return
 		}
+
+		o, err := l.openReply(ctx, wire.Msg{Corr: corr, Mode: wire.ModeReplyStream, Body: body})
+		l.outs.endReply(corr, owed) // the stream outlives its call
+		if err != nil {
+			closeReader(stream)
+			return
+		}
+		l.pump(context.Background(), o, stream)
 	})
 	return nil
 }
@@ -72,29 +86,45 @@ func owedFor(body []byte, stream io.Reader) int {
 	return len(body)
 }
 
-// sendLong waits until the stream limit allows another reply stream, and sends the
-// reply.
-func (l *link) sendLong(corr uint64, body []byte, stream io.Reader) error {
-	ctx := context.Background()
-	o, err := l.outs.openAnswer(owedFor(body, stream))
+// sendReplyBody sends a reply in chunks. It fails only if the call or the link has ended, so there
+// is no error to report.
+func (l *link) sendReplyBody(ctx context.Context, corr uint64, body []byte) {
+	o, err := l.openReply(ctx, wire.Msg{Corr: corr, Mode: wire.ModeReply, HasSize: true, Size: uint64(len(body))})
+	if err == nil {
+		_ = l.writeBody(ctx, o, body)
+	}
+}
+
+// openReply opens the stream of a reply, and sends m as its OPEN frame.
+func (l *link) openReply(ctx context.Context, m wire.Msg) (*outStream, error) {
+	o, err := l.takeReplySlot(ctx, slotKindOf(m.Mode))
 	if err != nil {
-		return err
+		l.in.closeCall()
+		return nil, err
 	}
-	m := wire.Msg{Kind: wire.KindOpen, Sid: o.sid, Corr: corr}
-	if stream != nil {
-		m.Mode, m.Body = wire.ModeReplyStream, body
-	} else {
-		m.Mode, m.HasSize, m.Size = wire.ModeReply, true, uint64(len(body))
-	}
-	if err := l.out.sendReply(corr, false, func(b []byte) []byte { return wire.Append(b, &m) }); err != nil {
+
+	m.Kind, m.Sid = wire.KindOpen, o.sid
+	if err := l.out.sendReply(m.Corr, false, func(b []byte) []byte { return wire.Append(b, &m) }); err != nil {
 		l.outs.remove(o.sid)
-		return err
+		return nil, err
 	}
-	if stream != nil {
-		l.pump(ctx, o, stream)
-		return nil
+	return o, nil
+}
+
+// takeReplySlot opens a stream. At the limit, it waits for as long as the caller may be waiting.
+func (l *link) takeReplySlot(ctx context.Context, kind slotKind) (*outStream, error) {
+	// ctx misses a CANCEL that arrived before the service replied.
+	ctx, cancel := context.WithDeadline(ctx, l.in.lastDeadline())
+	defer cancel()
+	for {
+		o, freed, err := l.outs.open(streamClass{kind: kind}, "")
+		if o != nil || err != nil {
+			return o, err
+		}
+		if err := l.awaitSlot(ctx, kind, freed); err != nil {
+			return nil, err
+		}
 	}
-	return l.writeBody(ctx, o, body)
 }
 
 // closeReader closes r if it is an [io.Closer].

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -14,6 +15,10 @@ type bodies struct {
 	held int         // bytes in open
 }
 
+// bodiesHeld limits the incomplete bodies of one kind, and also the complete bodies that full services
+// have declined, in multiples of Config.BodyMax.
+const bodiesHeld = 4
+
 // States of an assembly.
 const (
 	assembling = iota
@@ -21,8 +26,8 @@ const (
 	broken
 )
 
-// An assembly collects a chunked body. The oldest assembly of its kind is always within
-// the memory limit; the others get credit only while the total is.
+// An assembly collects a chunked body. The oldest assembly of its kind that no other request
+// holds up is exempt from the memory limit; the others get credit only while the total is within it.
 //
 // Request bodies are also subject to the backlog. While it holds too many complete
 // bodies, only those at the head of a queue get credit, and none does while too many
@@ -115,6 +120,15 @@ func (a *assembly) growLocked() {
 	a.buf = append(make([]byte, 0, min(a.size, max(2*cap(a.buf), streamCredit))), a.buf...)
 }
 
+// abort stops the body of a discarded call, if it is still arriving.
+func (a *assembly) abort() {
+	if _, state := a.result(); state == assembling {
+		a.link.stopStream(a.sid)
+		a.end(ErrCanceled)
+	}
+}
+
+// end completes the body, or discards it if err is not nil. Only the first call has an effect.
 func (a *assembly) end(err error) {
 	s := &a.link.ins
 	s.mu.Lock()
@@ -137,7 +151,7 @@ func (a *assembly) end(err error) {
 	switch {
 	case err != nil:
 		a.state, a.buf = broken, nil
-	case a.over:
+	case a.over: // its request has left the backlog already
 		a.buf = nil
 	case a.request:
 		a.link.peer.backlog.bodies.Add(int64(len(a.buf)))
@@ -145,6 +159,8 @@ func (a *assembly) end(err error) {
 	a.trim()
 	grants := kind.grants()
 	s.mu.Unlock()
+
+	// Both steps may write to the connection, and done locks the streams again.
 	a.link.grant(grants)
 	a.done()
 }
@@ -210,9 +226,10 @@ func (l *link) grant(grants []grant) {
 func (b *bodies) grants() []grant {
 	var out []grant
 	shared := 0
+	exempt := slices.IndexFunc(b.open, func(a *assembly) bool { return a.first || !a.request })
 	for i, a := range b.open {
-		if i > 0 && b.held > 4*a.link.k.config.BodyMax {
-			break
+		if i != exempt && b.held/bodiesHeld > a.link.k.config.BodyMax {
+			continue
 		}
 		if a.request && !a.link.peer.backlog.allowsCredit(a.first) {
 			continue

@@ -12,7 +12,7 @@ import (
 // fill opens streams of a class up to their limit, and returns the ID of the last.
 func fill(s *outStreams, class streamClass) (last uint64) {
 	for {
-		o, _, _ := s.open(class, "", 0)
+		o, _, _ := s.open(class, "")
 		if o == nil {
 			return last
 		}
@@ -23,7 +23,7 @@ func fill(s *outStreams, class streamClass) (last uint64) {
 // Waking every waiter for each free slot would take quadratic time under overload.
 func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
 	const waiters = 100
-	for _, class := range []streamClass{streamNormal, streamUrgent, streamReply} {
+	for _, class := range []streamClass{{slotRequestBody, false}, {slotRequestStream, true}, {slotReplyBody, false}, {slotReplyStream, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			var s outStreams
 			var woken, opened, failed atomic.Int64
@@ -31,7 +31,7 @@ func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
 			for range waiters {
 				go func() {
 					for {
-						o, retry, err := s.open(class, "", 0)
+						o, retry, err := s.open(class, "")
 						if err != nil {
 							failed.Add(1)
 							return
@@ -49,12 +49,12 @@ func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
 			s.remove(sid - 1)
 			synctest.Wait()
 			if woken.Load() != 2 || opened.Load() != 2 {
-				t.Errorf("class %d: two free slots woke %d waiters and admitted %d, want 2 and 2", class, woken.Load(), opened.Load())
+				t.Errorf("class %v: two free slots woke %d waiters and admitted %d, want 2 and 2", class, woken.Load(), opened.Load())
 			}
 			s.fail(ErrClosed)
 			synctest.Wait()
 			if failed.Load() != waiters-2 {
-				t.Errorf("class %d: %d waiters failed with the link, want %d", class, failed.Load(), waiters-2)
+				t.Errorf("class %v: %d waiters failed with the link, want %d", class, failed.Load(), waiters-2)
 			}
 		})
 	}
@@ -67,11 +67,11 @@ func TestUnusedStreamSlotWakesTheNextWaiter(t *testing.T) {
 		l := new(link)
 		o := &outbox{link: l, fill: new(batch)}
 		o.window.left = 1
-		sid := fill(&l.outs, streamNormal)
+		sid := fill(&l.outs, streamClass{})
 		var refused atomic.Int64
 		for i := range waiters {
 			go func() {
-				if _, err := o.sendOpen(t.Context(), &charge{server: "server"}, i%2 == 0, new(wire.Msg)); errors.Is(err, errClosing) {
+				if _, err := o.sendOpen(t.Context(), &charge{server: "server", urgent: i%2 == 0}, new(wire.Msg)); errors.Is(err, errClosing) {
 					refused.Add(1)
 				}
 			}()
@@ -84,4 +84,14 @@ func TestUnusedStreamSlotWakesTheNextWaiter(t *testing.T) {
 			t.Errorf("%d of %d waiters were refused", refused.Load(), waiters)
 		}
 	})
+}
+
+func TestSlotLimitsAddUpToThePeersLimit(t *testing.T) {
+	sum := outEndsMax
+	for _, limit := range slotLimits {
+		sum += int(limit.most)
+	}
+	if sum != streamsMax {
+		t.Errorf("the limits add up to %d, want %d", sum, streamsMax)
+	}
 }
