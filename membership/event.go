@@ -61,7 +61,7 @@ const (
 	// cluster. Merge the two with [Cluster.Meet], or remove the node. It also reports a node
 	// whose release is too old for a ring that has forgotten IDs (see Config.ForgetAfter),
 	// one on the other side of a partition in which both sides have evicted, and a member of
-	// a cluster that evicted this node, if this node has since formed a separate one.
+	// a cluster that evicted or removed this node, if this node has since formed a separate one.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
 	// IDs of former members count until they are forgotten; see Config.ForgetAfter. While

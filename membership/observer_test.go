@@ -170,9 +170,11 @@ func (o *observer) errorf(format string, args ...any) {
 	o.audience.t.Errorf("%s: %s", o.config.ID, fmt.Sprintf(format, args...))
 }
 
-func (o *observer) runs() bool {
+func (o *observer) runs() bool { return isRunning(o.Cluster) }
+
+func isRunning(c *membership.Cluster) bool {
 	select {
-	case <-o.Kernel().Done():
+	case <-c.Kernel().Done():
 		return false
 	default:
 		return true

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -27,7 +27,6 @@ var (
 )
 
 const (
-	onlySeed   = "n1"
 	shortQueue = 16 // Config.QueueLen, so that a small burst exceeds it
 
 	// settlesIn is the longest pause of a seed search, and the time for a redial after it.
@@ -35,8 +34,9 @@ const (
 )
 
 // Members and a client cast, call and broadcast, while any member, including the only seed, stops,
-// moves, leaves or is cut off. The checks use only the public API. A seed fixes the test's random
-// choices, but not those of the nodes.
+// moves, leaves, is replaced or is cut off. Each schedule draws its deployment, and no operator repairs
+// a split. The checks use only the public API. A seed fixes the test's random choices, but not those
+// of the nodes.
 func TestSchedules(t *testing.T) {
 	count := *scheduleCount
 	if count == 0 {
@@ -53,7 +53,7 @@ func TestSchedules(t *testing.T) {
 					t.Logf("it did: %s", strings.Join(s.did, "; "))
 				}
 			}()
-			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, s.play, s.serve, serveID)
+			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, s.play, s.start, serveID)
 		})
 	}
 	t.Attr("seeds", strconv.FormatUint(count, 10))
@@ -66,11 +66,14 @@ type schedule struct {
 	dice *rand.Rand
 	did  []string
 
-	ids        []string
+	seeding    seeding
+	size       int
 	disks      bool
 	eviction   membership.Eviction
-	seedLeaves bool // at the end of each series of steps; few random ones let it return afterward
-	moves      map[string]int
+	maxRetries int
+	seedStop   string // ends each series of steps, unless it is empty; few random ones let the seed return
+
+	deployment *deployment
 	hung       []*genserver.Server
 	monitors   []monitor
 }
@@ -82,36 +85,42 @@ type monitor struct {
 }
 
 func newSchedule(t *testing.T, seed uint64) *schedule {
-	s := &schedule{audience: newAudience(t), dice: rand.New(rand.NewPCG(seed, 0)), moves: make(map[string]int)}
-	s.disks = seed&1 != 0
-	s.eviction.Readmit = seed&2 != 0
-	if seed&4 != 0 {
-		s.eviction.After = 20 * time.Second
-	}
-	s.seedLeaves = seed%3 == 0
-	members := 5
+	s := &schedule{audience: newAudience(t), dice: rand.New(rand.NewPCG(seed, 0))}
+	s.seeding = []seeding{seedList, soleSeed, laggingName, virtualSeed}[seed%4]
+	s.size = 5
 	if seed%5 == 0 {
-		members = 12 // above the mesh limit, and too many to be neighbors
+		s.size = 12 // above the mesh limit, and too many to be neighbors
 	}
-	for i := range members {
-		s.ids = append(s.ids, fmt.Sprint("n", i+1))
-	}
-	s.note("%d members, disks: %t, eviction: %v, readmit: %t", members, s.disks, s.eviction.After, s.eviction.Readmit)
+	s.disks = pick(s.dice, false, true)
+	s.eviction = membership.Eviction{After: pick(s.dice, 0, 20*time.Second), Readmit: pick(s.dice, false, true)}
+	s.maxRetries = pick(s.dice, 0, 0, 1)
+	s.seedStop = pick(s.dice, "", "", "leave", "kill", "removal")
+	s.note("%d members, seeds: %s, disks: %t, eviction: %v, readmit: %t, retries: %d",
+		s.size, s.seeding, s.disks, s.eviction.After, s.eviction.Readmit, s.maxRetries)
 	return s
 }
 
 func (s *schedule) configure(c *membership.Config) {
-	c.MeshLimit, c.QueueLen, c.Eviction = 10, shortQueue, s.eviction
-	c.Join, c.Discover = []string{onlySeed + ":7022"}, nil
+	c.MeshLimit, c.QueueLen, c.Eviction, c.MaxRetries = 10, shortQueue, s.eviction, s.maxRetries
 	c.Meta = map[string]string{"run": strconv.Itoa(len(s.runs))}
-	if !c.Client {
-		c.Addr = fmt.Sprintf("%s:%d", c.ID, 7022+s.moves[c.ID])
-	}
 	if !s.disks {
 		c.Dir = ""
 	}
+	if c.ID == "job" {
+		c.Addr = "job:7022" // a client that listens
+	}
+	s.deployment.configure(c)
 	s.audience.configure(c)
 }
+
+// start starts the program on a member.
+func (s *schedule) start(c *membership.Cluster) (*genserver.Server, error) {
+	s.deployment.started(c)
+	return s.serve(c)
+}
+
+// at returns the latest run in a slot. The first slot is a seed in every deployment.
+func (s *schedule) at(slot int) *observer { return s.latest[s.deployment.slots[slot].id] }
 
 func (s *schedule) note(format string, args ...any) {
 	s.did = append(s.did, fmt.Sprintf(format, args...))
@@ -123,8 +132,9 @@ func (s *schedule) play(w *world) {
 	s.world = w
 	defer s.endHangs()
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
-	for _, id := range s.ids {
-		s.Add(id)
+	s.deployment = newDeployment(s.seeding, s.size, s.dice.Uint64())
+	for _, slot := range s.deployment.slots {
+		s.Add(slot.id)
 	}
 	s.observe(s.AddClient("web"))
 	elapse(10 * time.Second)
@@ -141,12 +151,8 @@ func (s *schedule) play(w *world) {
 				return
 			}
 		}
-		if seed := s.latest[onlySeed]; s.seedLeaves && seed.runs() {
-			s.note("the seed leaves")
-			s.leaveAndClose(seed)
-		}
-		s.settle()
-		if s.t.Failed() {
+		s.cycleSeed()
+		if !s.settle() {
 			return
 		}
 		stress()
@@ -156,51 +162,104 @@ func (s *schedule) play(w *world) {
 	}
 }
 
-// routing returns the members that serve keys.
+// routing returns the members that serve keys. It omits the nodes that are still waiting for a cluster.
 func (s *schedule) routing() []*observer {
-	return slices.DeleteFunc(s.running(), func(o *observer) bool { return o.config.Client || o.CheckRouting() != nil })
+	return slices.DeleteFunc(s.running(), func(o *observer) bool {
+		return o.config.Client || o.CheckRouting() != nil || o.Alone() && !converges(o.Cluster, time.Millisecond)
+	})
 }
+
+// The ways in which a process ends, and in which its successor starts.
+var (
+	stops  = []string{"close", "leave", "kill", "removal"}
+	starts = []string{"same address", "new address", "new ID", "empty disk"}
+)
 
 // step performs one operation. A command may fail, because faults are in effect.
 func (s *schedule) step() {
-	id := pick(s.dice, onlySeed, pick(s.dice, s.ids...), pick(s.dice, s.ids...), pick(s.dice, s.ids...))
-	o := s.latest[id]
-	op := pick(s.dice, "restart", "restart", "move", "wipe", "remove", "evict", "update")
+	o := s.at(pick(s.dice, 0, s.dice.IntN(s.size), s.dice.IntN(s.size), s.dice.IntN(s.size)))
+	op := pick(s.dice, "start", "start", "start", "start", "remove", "evict", "update")
 	if o.runs() {
-		op = pick(s.dice, "close", "kill", "leave", "leave", "restart", "move", "wipe", "meta", "partition", "heal",
+		op = pick(s.dice, "stop", "stop", "stop", "stop", "restart", "restart", "restart", "meta", "partition", "heal",
 			"remove", "update", "meet", "cut", "hang")
 	}
-	s.note("%s %s", op, id)
+	s.note("%s %s", op, o.ID())
 
 	switch op {
-	case "leave":
-		s.leaveAndClose(o)
-	case "close":
-		s.close(o)
-	case "kill":
-		s.Kill(id)
+	case "stop":
+		s.stop(o, pick(s.dice, stops...))
+	case "start":
+		s.replace(o, pick(s.dice, starts...))
 	case "restart":
-		s.close(o)
-		s.Restart(id)
-	case "move":
-		if id != onlySeed { // its address is in every configuration
-			s.moves[id]++
-		}
-		s.Restart(id)
-	case "wipe":
-		s.Kill(id)
-		s.Wipe(id)
-		s.Restart(id)
+		s.stop(o, pick(s.dice, stops...))
+		s.replace(o, pick(s.dice, starts...))
 	case "meta":
 		s.ok("set metadata", o.SetMeta(s.Context(), map[string]string{"step": strconv.Itoa(len(s.did))}))
 	case "partition":
-		side := slices.DeleteFunc(append([]string{"web"}, s.ids...), func(other string) bool { return other != id && s.dice.IntN(3) > 0 })
+		side := slices.DeleteFunc(slices.Sorted(maps.Keys(s.latest)), func(id string) bool { return id != o.ID() && s.dice.IntN(3) > 0 })
 		s.note("with %v", side)
 		s.Partition(side...)
 	case "heal":
 		s.Heal()
 	default:
 		s.stepOfPair(op, o)
+	}
+}
+
+// stop ends a process in one of the ways of stops.
+func (s *schedule) stop(o *observer, how string) {
+	s.note("%s", how)
+	switch how {
+	case "kill":
+		s.Kill(o.ID())
+		return
+	case "leave":
+		_, _ = o.Leave(s.Context()) // the node is out even if no member acknowledges that
+	case "removal":
+		s.stepOfPair("remove", o)
+		elapse(pick(s.dice, 0, time.Second)) // the node may or may not learn of it
+	}
+	s.close(o)
+}
+
+// replace starts the successor of a process that has ended, in one of the ways of starts.
+func (s *schedule) replace(o *observer, how string) *observer {
+	s.note("%s", how)
+	id := o.ID()
+	slot := s.deployment.slotOf(id)
+	switch how {
+	case "new ID":
+		id = fmt.Sprintf("n%d-%d", slot+1, len(s.runs))
+		s.deployment.move(slot, id)
+		s.Add(id)
+		return s.latest[id]
+	case "new address":
+		s.deployment.move(slot, id)
+	case "empty disk":
+		s.Wipe(id)
+	}
+	s.Restart(id)
+	return s.latest[id]
+}
+
+// cycleSeed stops the first seed for long enough to be evicted. It then returns, possibly together with
+// a newcomer, which may reach it before any member does.
+func (s *schedule) cycleSeed() {
+	seed := s.at(0)
+	if s.seedStop == "" || !seed.runs() {
+		return
+	}
+	s.note("cycle %s", seed.ID())
+	s.stop(seed, s.seedStop)
+	elapse(pick(s.dice, 0, 45*time.Second))
+	s.replace(seed, pick(s.dice, "same address", "empty disk"))
+
+	if other := s.at(1 + s.dice.IntN(s.size-1)); s.dice.IntN(2) == 0 {
+		s.note("and %s", other.ID())
+		if other.runs() {
+			s.stop(other, pick(s.dice, stops...))
+		}
+		s.replace(other, pick(s.dice, starts...))
 	}
 }
 
@@ -221,17 +280,15 @@ func (s *schedule) stepOfPair(op string, o *observer) {
 	case "update":
 		_ = other.Update(s.Context(), membership.Node{ID: o.ID(), Addr: o.Addr(), Weight: 1 + s.dice.IntN(5)})
 	case "meet":
-		_ = o.Meet(s.Context(), other.Addr())
+		// Both are in one ring, or o is in none, so the meeting repairs no split.
+		if o.Out() || o.Ring().Equal(other.Ring()) {
+			_ = o.Meet(s.Context(), other.Addr())
+		}
 	case "cut":
 		s.Network().CutOneWay(other.ID(), o.ID())
 	case "hang":
 		s.flood(other, o)
 	}
-}
-
-func (s *schedule) leaveAndClose(o *observer) {
-	_, _ = o.Leave(s.Context()) // the node is out even if no member acknowledges that
-	s.close(o)
 }
 
 // close closes a node, and checks that it routes no key afterward, although its servers still run.
@@ -245,7 +302,7 @@ func (s *schedule) close(o *observer) {
 	if took := time.Since(began); took > limit {
 		o.errorf("Close took %v", took)
 	}
-	if by, err := s.callKey(o, "key", len(s.ids)); !errors.Is(err, transport.ErrClosed) {
+	if by, err := s.callKey(o, "key", s.size); !errors.Is(err, transport.ErrClosed) {
 		o.errorf("after Close, CallKey = %q, %v, want ErrClosed", by, err)
 	}
 	if o.probes.Ready(s.Context()) == nil {
@@ -297,221 +354,4 @@ func (s *schedule) endHangs() {
 		server.Kill()
 	}
 	s.hung = nil
-}
-
-// settle ends all faults, and checks that the nodes form one working cluster.
-func (s *schedule) settle() {
-	s.note("settle")
-	s.Heal()
-	s.Network().Heal(transporttest.Any, transporttest.Any)
-	s.endHangs()
-	if !s.latest[onlySeed].runs() {
-		s.Restart(onlySeed)
-	}
-	elapse(settlesIn)
-	seed := s.latest[onlySeed]
-	s.operate(seed)
-
-	s.checkViews()
-	if err := s.Agree(); err != nil {
-		s.t.Error(err)
-	}
-	for _, o := range s.running() {
-		o.checkCasts()
-		s.checkLinks(o)
-		switch err := o.CheckRouting(); {
-		case errors.Is(err, membership.ErrOut) && s.wasExpelled(o):
-			if o.probes.Ready(s.Context()) == nil {
-				o.errorf("it is ready, although it is out")
-			}
-		case err != nil || !o.Ring().Equal(seed.Ring()):
-			o.errorf("CheckRouting = %v with the ring %q, and the seed has %q", err, ids(o.Cluster), ids(seed.Cluster))
-		default:
-			s.checkServes(o)
-		}
-	}
-	if !s.t.Failed() {
-		s.checkBroadcast(pick(s.dice, s.routing()...))
-		s.checkMonitors()
-	}
-}
-
-func (s *schedule) wasExpelled(o *observer) (was bool) {
-	s.locked(func() { was = s.expelled[o.ID()] })
-	return was
-}
-
-// operate takes the steps that the manual leaves to an operator.
-func (s *schedule) operate(seed *observer) {
-	s.restartStoppedRing(seed)
-
-	// Only an explicit meeting joins two rings if one has removed a member of the other.
-	separate := func(o *observer) bool {
-		reported := len(events(o.Cluster, membership.Foreign)) > 0 || o.warnings.count(separateWarning) > 0
-		return !o.Ring().Equal(seed.Ring()) && s.wasExpelled(o) && reported
-	}
-	if s.wasExpelled(seed) || slices.ContainsFunc(s.routing(), separate) {
-		s.note("the seed meets all")
-		for _, o := range s.running() {
-			if o != seed && !o.config.Client {
-				s.ok("meet", seed.Meet(s.Context(), o.Addr()))
-				elapse(time.Second)
-			}
-		}
-		elapse(settlesIn)
-	}
-
-	if !slices.ContainsFunc(s.running(), func(o *observer) bool { return !o.config.Client && !o.Out() }) {
-		s.note("no member is left, so the seed founds a ring")
-		s.ok("update", seed.Update(s.Context(), membership.Node{ID: seed.ID(), Addr: seed.Addr()}))
-		elapse(settlesIn)
-	}
-}
-
-// restartStoppedRing restarts the members that have removed the seed, if all of them have stopped. Nobody else can
-// tell the seed, which has restored an older ring, and a client that saw the removal rightly refuses to follow it.
-func (s *schedule) restartStoppedRing(seed *observer) {
-	if !s.disks || !s.wasExpelled(seed) {
-		return
-	}
-	for _, o := range s.running() {
-		if !o.config.Client || o.CheckRouting() == nil {
-			continue
-		}
-		members := strings.Fields(ids(o.Cluster))
-		if slices.ContainsFunc(members, func(id string) bool { return s.latest[id].runs() }) {
-			continue
-		}
-
-		s.note("the client's whole ring %v has stopped, and restarts", members)
-		for _, id := range members {
-			s.Restart(id)
-		}
-		elapse(settlesIn)
-	}
-}
-
-// checkLinks checks the connections and queues of a node in a healthy cluster.
-func (s *schedule) checkLinks(o *observer) {
-	synctest.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range o.Kernel().Peers() {
-		if p.Connected != (o.links[p.ID] == 1) {
-			o.errorf("the events yield %d links for %+v", o.links[p.ID], p)
-		}
-		if p.Queued > 0 && (!o.Ring().Has(p.ID) || s.latest[p.ID].runs()) {
-			o.errorf("casts wait for a node that runs, or is no member: %+v", p)
-		}
-		if p.Via != "" {
-			o.errorf("a link is still relayed: %+v", p)
-		}
-	}
-	if list := o.Unreachable(); len(list) > 0 {
-		o.errorf("%v are unreachable", list)
-	}
-}
-
-// checkServes checks that a node is ready, and that its calls reach the first replica that runs.
-func (s *schedule) checkServes(o *observer) {
-	if !converges(o.Cluster, 5*time.Second) {
-		o.errorf("it does not converge")
-	}
-	if err := o.probes.Ready(s.Context()); err != nil {
-		o.errorf("it is not ready: %v", err)
-	}
-	for range 4 {
-		key := strconv.Itoa(s.dice.Int())
-		live := slices.DeleteFunc(o.Owners(key, 3), func(id string) bool { return !s.latest[id].runs() })
-		if by, err := s.callKey(o, key, 3); len(live) > 0 && by != live[0] {
-			o.errorf("CallKey = %q, %v, want %s", by, err, live[0])
-		}
-	}
-}
-
-// checkBroadcast checks that a broadcast reaches exactly the other members.
-func (s *schedule) checkBroadcast(from *observer) {
-	topic := fmt.Sprint("check ", len(s.did))
-	if err := from.Broadcast(s.Context(), topic, nil); err != nil && !from.Alone() {
-		from.errorf("%v", err)
-	}
-	elapse(3 * time.Second)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, o := range s.running() {
-		if got, want := o.broadcasts[topic] > 0, o != from && from.Ring().Has(o.ID()); got != want {
-			o.errorf("received the broadcast of %s: %t, want %t", from.ID(), got, want)
-		}
-	}
-}
-
-// checkMonitors checks that the monitors of the last call have reported each ended run once, and sets new ones.
-func (s *schedule) checkMonitors() {
-	for _, m := range s.monitors {
-		if n := len(m.downs); n > 1 || n == 0 && m.from.runs() && !m.of.runs() {
-			m.from.errorf("the monitor of %s fired %d times", m.of.ID(), n)
-		}
-	}
-	s.monitors = nil
-	for _, o := range s.routing() {
-		m := monitor{pick(s.dice, s.routing()...), o, make(chan genserver.Down, 2)}
-		genserver.Monitor(m.from.Kernel(), "app@"+o.ID(), func(d genserver.Down) { m.downs <- d })
-		s.monitors = append(s.monitors, m)
-	}
-}
-
-// checkBacklog checks that the casts for a hung server delay no call, gossip or readiness probe.
-func (s *schedule) checkBacklog() {
-	members := s.routing()
-	if len(members) < 2 {
-		return
-	}
-	s.dice.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
-	from, to := members[0], members[1]
-	s.note("backlog from %s to %s", from.ID(), to.ID())
-	server := s.flood(from, to)
-	defer s.endHangs()
-	for range 8 { // longer than Ready tolerates failed polls
-		elapse(5 * time.Second)
-		if err := from.probes.Ready(s.Context()); err != nil {
-			from.errorf("the backlog has made it unready: %v", err)
-		}
-	}
-
-	if _, err := genserver.Call[string](s.Context(), from.Kernel(), "id@"+to.ID(), "id", struct{}{}); err != nil {
-		from.errorf("call of an idle server: %v", err)
-	}
-	s.ok("update", from.Update(s.Context(), membership.Node{ID: from.ID(), Weight: 6}))
-	s.checkServes(from)
-	s.checkBroadcast(from)
-	if !to.warned(server) {
-		to.errorf("the log does not name the full server")
-	}
-}
-
-// checkBursts checks that healthy members with slow handlers receive all casts of a new client and of
-// a member, which end right after sending them.
-func (s *schedule) checkBursts() {
-	job := s.observe(s.AddClient("job"))
-	elapse(40 * time.Second) // idle links close
-	for _, from := range []*observer{job, pick(s.dice, s.routing()...)} {
-		s.note("burst from %s", from.config.ID)
-		before := from.missing()
-		size := pick(s.dice, 1, shortQueue, shortQueue+1, 3*shortQueue)
-		for _, to := range s.routing() {
-			for range size {
-				s.ok("cast", from.cast(to.ID(), 10*time.Millisecond, time.Minute))
-			}
-		}
-		if from != job && s.dice.IntN(2) == 0 {
-			s.note("it leaves")
-			_, _ = from.Leave(s.Context()) // it fails if all other members are down
-		}
-		s.close(from)
-
-		elapse(time.Second)
-		if lost := from.missing() - before; lost != 0 {
-			from.errorf("%d casts of bursts of %d were lost", lost, size)
-		}
-	}
 }

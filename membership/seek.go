@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
+	"github.com/clusterluck/clusterluck/membership/internal/seeds"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -51,15 +53,34 @@ func (g *gossip) trackContact() {
 	}
 }
 
+// separate returns a member of a cluster that shares a seed with this one, but cannot merge with it, or "".
+func (c *Cluster) separate(ctx context.Context, _ struct{}) (string, error) {
+	ids := make(chan string, 1)
+	c.do(func(g *gossip, now time.Time) { ids <- g.node.Separate(now) })
+	select {
+	case id := <-ids:
+		return id, nil
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	}
+}
+
 // A seekingNode is a Cluster as the seed search uses it. It implements seeds.Node.
 type seekingNode struct{ *Cluster }
 
-func (n seekingNode) Rejoin(ctx context.Context, addr string) (string, error) {
-	id, err := n.meet(ctx, addr, func(g *gossip, now time.Time, id string) message.Ticket { return g.machine.Rejoin(now, id, &g.out) })
+func (n seekingNode) Rejoin(ctx context.Context, addr string, recheck bool) (string, error) {
+	id, err := n.connect(ctx, addr)
+	if v := n.view.Load(); err == nil && recheck && v.has(id) && v.isAlive(id) {
+		return id, seeds.ErrKnown // a meeting would cost a write to the disk
+	}
+	if err == nil {
+		_, err = n.execute(ctx, func(g *gossip, now time.Time) message.Ticket { return g.machine.Rejoin(now, id, &g.out) })
+	}
+
 	if n.cfg.Client && errors.Is(err, transport.ErrRefused) {
 		n.do(func(g *gossip, now time.Time) { g.tryNextCookie(now) })
 	}
-	return id, err
+	return id, meetError(addr, err)
 }
 
 func (n seekingNode) Filter(ctx context.Context) (replica.SeedFilter, bool) {
@@ -77,13 +98,7 @@ func (n seekingNode) Filter(ctx context.Context) (replica.SeedFilter, bool) {
 	}
 }
 
-func (n seekingNode) Epoch(id string) (uint64, bool) {
-	rec, ok := n.view.Load().recs.Get(id)
-	if !ok {
-		return 0, false
-	}
-	return rec.Epoch, true
-}
+func (n seekingNode) Record(id string) (*liveness.Rec, bool) { return n.view.Load().recs.Get(id) }
 
 func (n seekingNode) Standing() (alone, staysOut bool) {
 	v := n.view.Load()

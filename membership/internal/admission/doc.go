@@ -13,7 +13,7 @@
 //     Such a return still yields to an operator's removal; see the rule "return-overruled".
 //   - exit.go: how a node learns that it is out, and whether it returns. An evicted node returns by
 //     the rule "readmit": of [Facts.Out] if it still had its ring, and of [Facts.Rejection] if not.
-//     One that has formed another ring meanwhile is a stray; see the rules "stray-returns" and "stray-stops".
+//     A node that has formed another ring meanwhile is a stray; see the rules whose names start with "stray-".
 //   - epoch.go: how a node catches up with the collections of tombstones that it has missed.
 //   - fork.go: what a fork is, and which side yields.
 //

@@ -18,12 +18,33 @@ type Past struct {
 	// supersede those of another: once it is collected, a merge would bring them back.
 	Exits []Exit
 
-	// JoinedAsSeed reports whether the node has entered its current ring, after the last exit,
-	// by answering another node's automatic meeting.
-	JoinedAsSeed bool
+	// Arrival is the way in which the node has entered its current ring.
+	Arrival Arrival
 
 	ring message.Identity // has the IDs of RingIDs
 }
+
+// An Arrival is a way to enter a ring. The values are saved.
+type Arrival uint8
+
+// The arrivals.
+const (
+	ByCommand Arrival = iota // by an operator's meeting, insertion or other command
+	AsSeed                   // by answering an automatic meeting
+	BySearch                 // by an automatic meeting of its own
+	ByReturn                 // by undoing its eviction, or the loss of its state
+)
+
+// ListedArrival returns the arrival of a node that enters a ring because that has the given entry for it.
+func ListedArrival(listing *placement.Entry) Arrival {
+	if _, op := listing.Winner(placement.AddWins); op.Reason == placement.Met {
+		return ByReturn // an earlier run has joined
+	}
+	return ByCommand
+}
+
+// unchosen reports whether neither an operator nor the node's own seeds have selected the ring.
+func (a Arrival) unchosen() bool { return a == AsSeed || a == ByReturn }
 
 // An Exit is the last entry that a node had in one ring.
 type Exit struct {

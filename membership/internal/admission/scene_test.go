@@ -134,6 +134,12 @@ func (s *scene) stray() {
 	delete(s.table, "you")
 }
 
+// expelledStray makes the sender, in an unrelated ring, reject this node because an operator has removed it.
+func (s *scene) expelledStray() {
+	s.stray()
+	s.why, s.flag = message.Removed, true
+}
+
 // incomplete gives the sender a later epoch, and this node's ring ID without its entry.
 func (s *scene) incomplete() {
 	s.table[message.RingIDKey(1)] = s.in.Reserved[0]

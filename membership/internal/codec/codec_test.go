@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 func fixed() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
 // examples returns one message of each kind, with nonzero fields. The last ones add the fields
-// for epochs, Fork, further ring IDs, and the horizon.
+// for epochs, Fork, further ring IDs, the horizon, and the details of a Reject.
 func examples() []message.Message {
 	f := filler{rng: fixed()}
 	f.author = placement.NewAuthor(f.rng)
@@ -53,6 +54,7 @@ func examples() []message.Message {
 		&message.Fork{Ring: ring, Peer: tomb, Listed: true, Side: message.Side{Live: 4, First: "a"}, Meeting: true, Reply: true},
 		&message.Meet{Ticket: 5, MoreIDs: []uint64{8}}, &message.Welcome{Ticket: 5, MoreIDs: []uint64{8}},
 		&message.Meet{Ticket: 5, Epoch: epochWithHorizon()}, &message.Welcome{Ticket: 5, Epoch: epochWithHorizon()},
+		&message.Reject{Ticket: 5, Reason: message.Removed, Expelled: true}, &message.Reject{Ticket: 5, Reason: message.StaysOut, Referral: "a:1"},
 	)
 }
 
@@ -86,7 +88,7 @@ func (f *filler) fill(v reflect.Value) {
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
 			collection := name == "Epoch" && v.Type() != reflect.TypeFor[liveness.Accusation]()
-			if !collection && name != "Features" && name != "MoreIDs" {
+			if !collection && !slices.Contains([]string{"Features", "MoreIDs", "Expelled", "Referral"}, name) {
 				f.fill(v.Field(i))
 			}
 		}

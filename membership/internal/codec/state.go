@@ -27,7 +27,8 @@ type savedState struct {
 
 	PastExits []admission.Exit `cbor:"9,keyasint,omitempty"` // only if there are several
 
-	JoinedAsSeed bool `cbor:"10,keyasint,omitempty"`
+	JoinedAsSeed bool              `cbor:"10,keyasint,omitempty"` // the only arrival that earlier releases know
+	Arrival      admission.Arrival `cbor:"11,keyasint,omitempty"`
 }
 
 // StateVersion returns the oldest file version that can hold s. A release without eras would
@@ -44,7 +45,7 @@ func MarshalState(s effect.State) ([]byte, error) {
 	saved := &savedState{
 		Ring: s.Ring, Rec: &s.Rec, Entries: slices.Collect(s.Entries.All()), Recs: slices.Collect(s.Recs.All()),
 		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, PastEpoch: s.Past.Epoch, Epoch: s.Epoch,
-		JoinedAsSeed: s.Past.JoinedAsSeed,
+		JoinedAsSeed: s.Past.Arrival == admission.AsSeed, Arrival: s.Past.Arrival,
 	}
 	if len(s.Past.Exits) > 1 {
 		saved.PastExits = s.Past.Exits
@@ -70,7 +71,10 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 		}
 	}
 	s.Past.Exits = saved.PastExits
-	s.Past.JoinedAsSeed = saved.JoinedAsSeed
+	s.Past.Arrival = saved.Arrival
+	if saved.JoinedAsSeed {
+		s.Past.Arrival = admission.AsSeed
+	}
 	for _, e := range saved.Entries {
 		s.Entries.Set(e)
 	}

@@ -6,11 +6,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 // contest tells a node that it is on the other side of a fork. reply marks the answer to a Fork.
 func (n *Node) contest(now time.Time, to string, reply bool, out *effect.Output) {
 	n.mesh.NoteFork(now, to, out)
+	n.separation.Add(now, to)
 	m := &message.Fork{Ring: n.replica.Ring, Peer: n.replica.Entry(to), Listed: n.replica.Present(to), Reply: reply}
 	m.Side = n.mesh.ProvenSide(to)
 	_, m.Meeting = n.meetings.With(to)
@@ -31,6 +33,7 @@ func (n *Node) handleFork(now time.Time, from string, m *message.Fork, out *effe
 		return
 	}
 	n.mesh.NoteFork(now, from, out)
+	n.separation.Add(now, from)
 	switch v.Action {
 	case admission.Contest:
 		n.contest(now, from, true, out)
@@ -46,7 +49,7 @@ func (n *Node) changeSides(now time.Time, host string, out *effect.Output) {
 	if n.Writing() {
 		return // the Fork is repeated
 	}
-	n.evictSelf(now, func(_ time.Time, err error, _ *effect.Output) {
+	n.putSelfOut(now, placement.Evicted, func(_ time.Time, err error, _ *effect.Output) {
 		if err == nil && n.tombstoned {
 			n.notifier, n.changing = host, true
 		}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"iter"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
@@ -95,6 +96,16 @@ func (n *Node) SeedFilter() replica.SeedFilter {
 		return replica.SeedFilter{}
 	}
 	return n.replica.LiveSeeds()
+}
+
+// Separate returns a member of another ring that the seeds keep leading to or from, and that cannot
+// merge with this one. It returns "" if there is none.
+func (n *Node) Separate(now time.Time) string {
+	id := n.separation.Node(now)
+	if peer := n.mesh.Facts(id); n.replica.Present(id) && peer.Alive && !peer.Forked && !peer.Unrelated {
+		return "" // the rings have merged
+	}
+	return id
 }
 
 // Yields reports whether the node has given up its ID to another process.

@@ -23,8 +23,16 @@ var (
 	ErrCanceled      = problem("given-up", "canceled")
 )
 
-// ErrStray ends the seed search of a stray at a member of the ring that evicted it.
-var ErrStray = fmt.Errorf("this node was evicted, and gives up the separate cluster that it has formed since: %w", ErrRemoved)
+// ErrStray ends the seed search of a stray at a member of the ring that has put it out.
+var ErrStray = fmt.Errorf("this node gives up the separate cluster that it has formed: %w", ErrRemoved)
+
+// A Referral is the error of a meeting with a seed that stays out, and names a member to meet instead.
+type Referral struct{ Addr string }
+
+func (r *Referral) Error() string { return fmt.Sprintf("%v, and refers to %s", ErrOut, r.Addr) }
+
+// Unwrap returns [ErrOut].
+func (r *Referral) Unwrap() error { return ErrOut }
 
 // A coded error has a stable code, which identifies it across nodes.
 type coded struct{ code, text string }

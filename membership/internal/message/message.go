@@ -161,6 +161,12 @@ type Reject struct {
 	Ticket Ticket       `cbor:"1,keyasint,omitempty"`
 	Reason RejectReason `cbor:"2,keyasint,omitempty"`
 	Ring   string       `cbor:"3,keyasint,omitempty"` // the name of the sender's ring
+
+	// Expelled narrows the reason Removed: it is the receiver that an operator has removed.
+	Expelled bool `cbor:"4,keyasint,omitempty"`
+
+	// Referral is the address of a member to meet instead of the sender, which stays out.
+	Referral string `cbor:"5,keyasint,omitempty"`
 }
 
 // A RejectReason is the reason why a Meet was rejected.

@@ -21,6 +21,7 @@ const (
 	Leave             // A begins to leave
 	Meet              // A starts a meeting with B
 	Collect           // A deletes the tombstone of B, and begins an epoch
+	Seek              // A searches its seed B
 
 	Depart  // A finishes leaving, whether or not any member knows
 	Save    // A writes to its disk
@@ -119,6 +120,8 @@ func (w *world) command(what Do, i, k uint8) {
 	case what == Leave && !w.alone(i):
 		w.write(i, i, n.table[i], 0, placement.Left)
 		n.leaving = true
+	case what == Seek:
+		w.seek(i)
 	case what == Collect && w.collect(i, k):
 		// collect has deleted the tombstone.
 	default:
@@ -143,6 +146,7 @@ func (w *world) crash(how Do, i uint8) {
 		n.disk = n.memory
 	}
 	n.asks, n.fresh, n.leaving, n.unshared = 0, 0, false, 0
+	n.staysOut = false
 	n.restored = n.restored || how != Restart && w.scope.collects()
 	if own := n.table[i]; own != 0 && !w.present(own) {
 		n.past, n.left = w.merge(n.past, own), n.left|n.ringIDs

@@ -92,6 +92,7 @@ func (w *world) rest() {
 	for round := 0; w.fault == ""; round++ {
 		w.changed = false
 		for i := range uint8(nodes) {
+			w.seek(i)
 			for j := range uint8(nodes) {
 				if i != j {
 					w.exchange(i, j)
@@ -111,6 +112,7 @@ func (w *world) rest() {
 		}
 		if !w.changed {
 			w.agree()
+			w.united()
 			w.remembered()
 			return
 		}

@@ -12,10 +12,12 @@ func (w *world) factsOf(i uint8) *admission.Facts {
 	// A node that has left stays out until it restarts. The model does not record restarts, and lets
 	// the node return at once, except in a scope that has none and depends on that.
 	staysOut := w.scope.Apart && w.scope.Crash == 0 && w.alone(i) && n.past != 0
+	past := w.realPast(exit{n.past, n.left, n.pastEpoch})
+	past.Arrival = n.arrival
 	return &admission.Facts{
 		View: vantage{w, n}, ID: keyName(i), Ring: w.identity(n.ringIDs, n.epoch), Epoch: w.realEpoch(n.epoch), Policy: w.policy,
-		Past: w.realPast(exit{n.past, n.left, n.pastEpoch}), Alone: w.alone(i), Leaving: n.leaving, Full: w.full(i), Readmit: true,
-		StaysOut: staysOut,
+		Past: past, Alone: w.alone(i), Leaving: n.leaving, Full: w.full(i), Readmit: true,
+		StaysOut: staysOut || w.staysOut(i),
 	}
 }
 

@@ -23,7 +23,7 @@ func (w *world) receive(e envelope) {
 		w.handleWelcome(e, n.asks&(1<<e.from) != 0)
 	case rejoined:
 		// An automatic meeting is not part of the state. It may last until the node is out of that ring.
-		w.handleWelcome(e, !alone && n.left&e.ringIDs == 0)
+		w.handleWelcome(e, (!alone || w.seeded && !n.staysOut) && n.left&e.ringIDs == 0)
 	case inviting:
 		w.handleWelcome(e, false)
 	case farewell:
@@ -109,7 +109,9 @@ func (w *world) handleNotMember(e envelope) {
 func (w *world) handleMeet(e envelope) {
 	n, f := &w.s.node[e.to], w.factsOf(e.to)
 	in := f.Usable(w.invitation(e, true, e.kind == asking))
-	switch f.Meet(in).Action {
+	switch action := f.Meet(in).Action; action {
+	case admission.StayOut, admission.Abdicate, admission.Resign:
+		w.stopServing(e.to, action)
 	case admission.TakeNotice:
 		w.take(e.to, e.entry)
 	case admission.Fence:
@@ -156,19 +158,26 @@ func (w *world) handleWelcome(e envelope, meeting bool) {
 
 func (w *world) acceptListing(e envelope, in admission.Invitation) {
 	switch w.factsOf(e.to).Listing(in).Action {
+	case admission.Ignore:
+		return
 	case admission.SendExit:
 		w.sendExit(e)
+		return
 	case admission.ForgetExit:
 		w.forgetExit(e.to)
-		w.mergeGossip(e.packet)
-	case admission.Accept:
-		w.mergeGossip(e.packet)
 	}
+	if w.seeded {
+		w.s.node[e.to].arrival = admission.ListedArrival(in.Peer)
+	}
+	w.mergeGossip(e.packet)
 }
 
 // enter makes a node a member through a meeting, unless it is one.
 func (w *world) enter(e envelope, in admission.Invitation) {
 	own, write := w.factsOf(e.to).Entrance(in)
+	if w.seeded && w.alone(e.to) {
+		w.s.node[e.to].arrival = arrivals[e.kind]
+	}
 	if in.Reserved != nil {
 		w.join(e.to, e.ringIDs)
 	}

@@ -5,7 +5,23 @@ import (
 )
 
 // Scopes returns the scopes to check, which differ in their initial states and faults.
-func Scopes() []Scope { return slices.Concat(ringScopes(), epochScopes()) }
+func Scopes() []Scope { return slices.Concat(ringScopes(), epochScopes(), seedScopes()) }
+
+// seedScopes returns the scopes in which the only seed is out of the ring, and restarts beside a newcomer.
+func seedScopes() []Scope {
+	const a, b, c = 0, 1, 2
+	scope := func(name string, exit Step) Scope {
+		return Scope{
+			Name: name, Begin: []Step{{Meet, b, a}}, May: []Step{exit, {Seek, b, a}, {Seek, c, a}}, Ops: 3,
+			Falls: []Do{Restart, Restore, Forget}, Crash: 1, Seeded: true,
+		}
+	}
+	return []Scope{
+		scope("the only seed is removed", Step{Remove, b, a}),
+		scope("the only seed is evicted", Step{Evict, b, a}),
+		scope("the only seed leaves", Step{Leave, a, a}),
+	}
+}
 
 // ringScopes returns the scopes without collections.
 func ringScopes() []Scope {
@@ -96,7 +112,7 @@ func epochScopes() []Scope {
 }
 
 // anything returns all commands of the given kinds on the first ids keys. Without kinds, it
-// uses all except Evict and Collect.
+// uses all except Evict, Collect and Seek.
 func anything(ids int, kinds ...Do) (may []Step) {
 	if len(kinds) == 0 {
 		kinds = []Do{Insert, Update, Remove, Leave, Meet}

@@ -18,6 +18,7 @@ type Scope struct {
 	Saves  uint8  // the limit on saves; a disk starts with the state that Begin saved, or else its final one
 	Room   int    // the limit on IDs in a table; 0: none
 	Apart  bool   // b and c must not end up in one ring; a node takes only Leave until it has left
+	Seeded bool   // after the setup, a is the only seed of b and c, which must end up in one ring
 	Policy placement.Policy
 }
 
@@ -86,7 +87,7 @@ func newSearch(sc *Scope, progress func(Result)) *search {
 		x.do(step)
 		x.rest()
 	}
-	x.calm = false
+	x.calm, x.seeded = false, sc.Seeded
 	x.s.ops, x.s.falls, x.s.saves = x.scope.Ops, x.scope.Crash, x.scope.Saves
 	for i := range uint8(nodes) {
 		if n := &x.s.node[i]; x.s.falls > 0 && n.disk == (memory{}) {

@@ -3,6 +3,8 @@ package modelcheck
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/clusterluck/clusterluck/membership/internal/admission"
 )
 
 const (
@@ -19,26 +21,28 @@ type table [keys]eid
 
 // A memory is a node's persistent state.
 type memory struct {
-	table     table  // empty if the node is alone
-	past      eid    // its merged entries from the rings that it left
-	ringIDs   uint16 // of its ring, as bits
-	left      uint16 // the IDs of those rings, as bits
-	epoch     uint16 // by its number in the book
-	pastEpoch uint16 // when it last came out of a ring
-	met       uint8  // members that it has had contact with, as bits
-	life      uint8  // how many authors it had before this one
+	table     table             // empty if the node is alone
+	past      eid               // its merged entries from the rings that it left
+	ringIDs   uint16            // of its ring, as bits
+	left      uint16            // the IDs of those rings, as bits
+	epoch     uint16            // by its number in the book
+	pastEpoch uint16            // when it last came out of a ring
+	met       uint8             // members that it has had contact with, as bits
+	life      uint8             // how many authors it had before this one
+	arrival   admission.Arrival // recorded only in a seeded scope
 }
 
 // A node is a member, or a node that is alone.
 type node struct {
 	memory
-	disk    memory
-	count   uint8  // operations of its author
-	home    uint8  // the ring ID that is the home of its author, if that has written
-	asks    uint8  // nodes with which it has a pending meeting, as bits
-	fresh   uint16 // the ID of the ring that a meeting would found
-	leaving bool
-	heard   uint32 // operations that it has seen as a member, as bits
+	disk     memory
+	count    uint8  // operations of its author
+	home     uint8  // the ring ID that is the home of its author, if that has written
+	asks     uint8  // nodes with which it has a pending meeting, as bits
+	fresh    uint16 // the ID of the ring that a meeting would found
+	leaving  bool
+	staysOut bool   // only in a seeded scope
+	heard    uint32 // operations that it has seen as a member, as bits
 
 	restored   bool   // it has lost its disk, or the latest state on it, or entered a past epoch
 	unshared   uint8  // keys whose last change no other node can have merged, as bits
@@ -114,7 +118,7 @@ func (m *memory) append(dst []byte) []byte {
 	for _, v := range [...]uint16{m.past, m.ringIDs, m.left, m.epoch, m.pastEpoch} {
 		dst = binary.LittleEndian.AppendUint16(dst, v)
 	}
-	return append(dst, m.met, m.life)
+	return append(dst, m.met, m.life, uint8(m.arrival))
 }
 
 // append appends the encoding of a state. Equal states have equal encodings.
@@ -123,7 +127,7 @@ func (s *state) append(dst []byte) []byte {
 		n := &s.node[i]
 		dst = n.disk.append(n.memory.append(dst))
 		dst = binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint32(dst, n.heard), n.fresh)
-		dst = append(dst, n.count, n.home, n.asks, bit(n.leaving), bit(n.restored), n.unshared)
+		dst = append(dst, n.count, n.home, n.asks, bit(n.leaving), bit(n.restored), n.unshared, bit(n.staysOut))
 	}
 	dst = append(dst, s.ops, s.falls, s.saves, s.rings, s.nrecords, s.nmessages, s.nviews)
 	dst = binary.LittleEndian.AppendUint32(dst, s.lost)
@@ -166,7 +170,7 @@ func (r *reader) memory(m *memory) {
 		m.table[k] = r.short()
 	}
 	m.past, m.ringIDs, m.left, m.epoch, m.pastEpoch = r.short(), r.short(), r.short(), r.short(), r.short()
-	m.met, m.life = r.byte(), r.byte()
+	m.met, m.life, m.arrival = r.byte(), r.byte(), admission.Arrival(r.byte())
 }
 
 func (r *reader) state(s *state) {
@@ -176,7 +180,7 @@ func (r *reader) state(s *state) {
 		r.memory(&n.disk)
 		n.heard, n.fresh = r.long(), r.short()
 		n.count, n.home, n.asks, n.leaving = r.byte(), r.byte(), r.byte(), r.byte() == 1
-		n.restored, n.unshared = r.byte() == 1, r.byte()
+		n.restored, n.unshared, n.staysOut = r.byte() == 1, r.byte(), r.byte() == 1
 	}
 	s.ops, s.falls, s.saves, s.rings = r.byte(), r.byte(), r.byte(), r.byte()
 	s.nrecords, s.nmessages, s.nviews = r.byte(), r.byte(), r.byte()

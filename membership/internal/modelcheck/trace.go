@@ -110,5 +110,5 @@ func (w *world) showStep(x Step) string {
 			Forget: "restarts without its disk",
 		}[x.Do]
 	}
-	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is told to meet", Collect: "collects"}[x.Do] + " " + b
+	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is told to meet", Collect: "collects", Seek: "dials"}[x.Do] + " " + b
 }

@@ -20,6 +20,7 @@ type world struct {
 	senderOwn eid        // its sender's own entry
 	fault     string     // the first violation found
 	calm      bool       // messages are delivered immediately
+	seeded    bool       // the nodes search their seed; see Scope.Seeded
 	queue     []envelope // the undelivered messages, while calm
 }
 
@@ -94,7 +95,8 @@ func (w *world) settle(i uint8) {
 		return
 	}
 	host := uint8(0)
-	if w.factsOf(i).Out(false).Action == admission.Rejoin {
+	action := w.factsOf(i).Out(false).Action
+	if action == admission.Rejoin {
 		for j := range uint8(nodes) {
 			if host == 0 && j != i && w.lists(i, j) {
 				host = 1 << j
@@ -102,6 +104,7 @@ func (w *world) settle(i uint8) {
 		}
 	}
 	w.reset(i)
+	n.staysOut = w.seeded && action == admission.StayOut
 	if host != 0 {
 		n.asks, n.fresh = host, w.newRingID()
 	}
@@ -112,6 +115,7 @@ func (w *world) reset(i uint8) {
 	n.past, n.left = w.merge(n.past, n.table[i]), n.left|n.ringIDs
 	n.table, n.ringIDs, n.met, n.asks, n.fresh, n.leaving, n.heard = table{}, 0, 0, 0, 0, false, 0
 	n.epoch, n.pastEpoch, n.unshared = 0, n.epoch, 0
+	n.arrival, n.staysOut = admission.ByCommand, false
 	w.reborn(i)
 	w.changed = true
 }

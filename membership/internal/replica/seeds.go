@@ -31,9 +31,11 @@ func (r *Replica) LiveSeeds() SeedFilter {
 	return f
 }
 
-// WorthDialing reports whether addr, at which last was met, may lead to a node that this
-// one is not in contact with. Only a live member accounts for an address: another node
-// may have taken over that of a suspect, down, stopped or removed one.
-func (f SeedFilter) WorthDialing(addr string, last Contact) bool {
-	return !f.none && !f.addrs[addr] && !f.live[last]
-}
+// WorthDialing reports whether addr may lead to a node that this one is not in contact with. Only
+// a live member that advertises an address accounts for it: another node may have taken over that
+// of a suspect, down, stopped or removed one.
+func (f SeedFilter) WorthDialing(addr string) bool { return !f.none && !f.addrs[addr] }
+
+// Live reports whether a contact is a live member. Its address must still be rechecked from time
+// to time, because it may be a load balancer, which leads to other nodes too.
+func (f SeedFilter) Live(c Contact) bool { return f.live[c] }

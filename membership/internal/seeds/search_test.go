@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
 	"github.com/clusterluck/clusterluck/membership/internal/seeds"
 )
@@ -27,10 +28,10 @@ type node struct {
 
 func (n *node) Addr() string                                      { return "self:1" }
 func (n *node) Filter(context.Context) (replica.SeedFilter, bool) { return replica.SeedFilter{}, true }
-func (n *node) Epoch(string) (uint64, bool)                       { return 0, false }
+func (n *node) Record(string) (*liveness.Rec, bool)               { return nil, false }
 func (n *node) Standing() (alone, staysOut bool)                  { return true, false }
 
-func (n *node) Rejoin(ctx context.Context, _ string) (string, error) {
+func (n *node) Rejoin(ctx context.Context, _ string, _ bool) (string, error) {
 	n.count(1)
 	defer n.count(-1)
 	select {

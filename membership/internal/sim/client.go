@@ -10,7 +10,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/replica"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
@@ -77,7 +76,7 @@ func (r *Run) driveClient() {
 	if r.published != nil {
 		addr = r.published[c.turn%len(r.slots)]
 	}
-	if to, _ := r.world.At(c.host, addr); to != nil && c.node.SeedFilter().WorthDialing(addr, replica.Contact{}) {
+	if to, _ := r.world.At(c.host, addr); to != nil && c.node.SeedFilter().WorthDialing(addr) {
 		r.world.Displace(c.host, to)
 		r.world.Connect(c.host, to)
 		r.world.Do(c.host, func(_ world.Process, now time.Time, out *effect.Output) { c.node.Rejoin(now, to.Node, out) })

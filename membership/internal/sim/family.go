@@ -17,6 +17,7 @@ func Families() []Family {
 		{"mixed", Draw},
 		{"faults", varied(DrawFaults)},
 		{"orchestrated", varied(DrawDeployment)},
+		{"seeds", DrawSeeding},
 		{"forks", varied(DrawFork)},
 		{"deployment", Deployment.Draw},
 		{"statefulset", StatefulSet.Draw},

@@ -20,7 +20,7 @@ func family(t *testing.T, name string) *sim.Family {
 // The ordinary seeds have few or none of these plans.
 func TestFamiliesKeepTheInvariants(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and shares no memory")
-	for _, name := range []string{"forks", "deployment", "statefulset", "database"} {
+	for _, name := range []string{"seeds", "forks", "deployment", "statefulset", "database"} {
 		t.Run(name, func(t *testing.T) {
 			seeds := sim.Seeds{Family: *family(t, name), N: testenv.Size[uint64](30, 500, 2000)}
 			stats, failures := seeds.Run()

@@ -29,6 +29,9 @@ type Plan struct {
 	// in other plans.
 	Platform Platform
 
+	// Seeding is the history of the seeds that a deployment without steps goes through, or 0.
+	Seeding Seeding
+
 	Client  bool // a client follows the ring
 	OneRing bool // all hosts must end in one ring, because each may rejoin and has a seed that leads there
 

@@ -65,6 +65,9 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 		c.Screen = r.screen
 		phases = []func(){r.deploy, r.endClient, r.rest, r.change, r.bury, r.strand, r.impersonate}
 	}
+	if p.Seeding != 0 {
+		phases = []func(){r.formThroughSeeds, r.expelSeeds}
+	}
 	if p.Platform != 0 {
 		phases = []func(){r.schedule, r.awaitPods, r.rest, r.change, r.meetMember, r.supplant}
 	}

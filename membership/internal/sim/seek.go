@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -30,6 +31,8 @@ type search struct {
 	pause    time.Duration // after the next lookup, while in a hurry
 	due      time.Duration // of the next lookup
 	queue    []string      // addresses of the last lookup that are not dialed yet
+	recheck  bool          // the last lookup may still dial an address that has led to a live member
+	referral string        // the address that a seed has named last
 	attempts []*attempt
 	contacts map[string]replica.Contact // by address
 }
@@ -80,6 +83,9 @@ func (r *Run) lookUp(h *world.Host) (addrs []string) {
 	if r.plan.Platform.hasDNS() {
 		return r.otherPods(h)
 	}
+	if r.plan.Seeding == VirtualSeed {
+		return []string{virtualAddr}
+	}
 	for _, slot := range r.plan.Hosts[h.Index].Join {
 		addr := r.slots[slot].Addr
 		if r.published != nil {
@@ -105,7 +111,7 @@ func (r *Run) search(arg int) {
 	}
 	now := r.world.Now()
 	if now >= s.due {
-		s.queue = r.lookUp(h)
+		s.queue, s.recheck = r.lookUp(h), true
 		s.rng.Shuffle(len(s.queue), func(i, j int) { s.queue[i], s.queue[j] = s.queue[j], s.queue[i] })
 		s.postpone(now)
 	}
@@ -136,10 +142,20 @@ func (r *Run) dialSeed(h *world.Host, s *search) {
 	for len(s.queue) > 0 {
 		addr := s.queue[0]
 		s.queue = s.queue[1:]
-		if !filter.WorthDialing(addr, s.contacts[addr]) || slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.addr == addr }) {
+		if !filter.WorthDialing(addr) || slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.addr == addr }) {
 			continue
 		}
-		to, silent := r.world.At(h, addr)
+		if filter.Live(s.contacts[addr]) {
+			if !s.recheck {
+				continue
+			}
+			s.recheck = false
+		}
+		backend := r.resolve(addr, s.rng)
+		if !filter.WorthDialing(backend) {
+			continue // the handshake shows a live member
+		}
+		to, silent := r.world.At(h, backend)
 		if to == nil && !silent || to != nil && to.Node == h.Node {
 			continue // refused at once
 		}
@@ -177,6 +193,10 @@ func (r *Run) followSearch(h *world.Host, v *view, c *world.Cause, done []effect
 		i := slices.IndexFunc(done, func(d effect.Done) bool { return d.Ticket == a.ticket })
 		if i < 0 {
 			return false
+		}
+		if referral, ok := errors.AsType[*effect.Referral](done[i].Err); ok && a.addr != s.referral {
+			s.referral, wake = referral.Addr, true
+			s.queue = append(s.queue, referral.Addr)
 		}
 		if rec, ok := v.node.Records().Get(a.to.Node); ok && done[i].Err == nil {
 			s.contacts[a.addr] = replica.Contact{Node: rec.Node, Epoch: rec.Epoch}

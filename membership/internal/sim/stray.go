@@ -28,24 +28,26 @@ func (r *Run) strand() {
 	if _, in := r.await(c.RemoveDownAfter+30*second, func() bool { return !slices.ContainsFunc(strays, listed) }); !in {
 		return // the split-brain rule forbids it
 	}
-	cut := func(on bool) {
-		for _, h := range strays {
-			for _, o := range kept {
-				r.impair(on, h, o, world.Fault{Cut: true})
-				r.impair(on, o, h, world.Fault{Cut: true})
-			}
-		}
-	}
-	cut(true)
+	r.separate(true, strays, kept)
 	r.plan.Core.AutoReadmit = r.plan.Seed%2 == 0 // for the processes that start from now on
 	for _, h := range strays {
 		h.Disk.Wipe()
 		r.start(h)
 	}
 	r.pass(r.world.Now() + time.Duration(r.plan.Seed%3)*5*second)
-	cut(false)
+	r.separate(false, strays, kept)
 	r.pass(r.world.Now() + mergesIn)
 	r.checkStrays()
+}
+
+// separate begins or ends a partition between two groups of hosts.
+func (r *Run) separate(on bool, some, others []*world.Host) {
+	for _, h := range some {
+		for _, o := range others {
+			r.impair(on, h, o, world.Fault{Cut: true})
+			r.impair(on, o, h, world.Fault{Cut: true})
+		}
+	}
 }
 
 // checkStrays checks that no member has a seed in an unrelated ring that has evicted it, and of

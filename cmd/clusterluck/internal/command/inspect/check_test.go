@@ -10,11 +10,13 @@ import (
 )
 
 func TestCheckFailsWithTheReasonOfAMember(t *testing.T) {
-	for want, state := range map[string]membership.State{
-		"eviction is blocked: 2 overdue":   {EvictionBlocked: "2 overdue"},
-		"replica c@c:1 uses this database": {Alone: true, Registered: true, UnreachableReplicas: "b@b:1, c@c:1"},
+	for want, w := range map[string]*report.Witness{
+		"x, which is in a separate cluster": {Separate: "x"},
+		"eviction is blocked: 2 overdue":    {State: membership.State{EvictionBlocked: "2 overdue"}},
+		"replica c@c:1 uses this database":  {State: membership.State{Alone: true, Registered: true, UnreachableReplicas: "b@b:1, c@c:1"}},
 	} {
-		e, w := new(app.Env), &report.Witness{ID: "a", Digest: "0123456789abcdef", State: state}
+		w.ID, w.Digest = "a", "0123456789abcdef"
+		e := new(app.Env)
 		r := checkReply{Nodes: []*report.Witness{w}}
 		r.judge(t.Context(), e, w)
 		var out strings.Builder
