@@ -93,11 +93,11 @@ func (r *Run) expelSeeds() {
 	r.separate(false, returning, kept)
 
 	readmits := evicts && r.plan.Core.AutoReadmit
-	mayWinFork := evicts && len(returning) >= len(kept) // the smaller side then loses its evictions
+	mayFork := evicts && len(returning) > 1 // its ring may contest the eviction, which the merge can then undo
 	misplaced := func(h *world.Host) bool {
 		member := r.lists(kept[0], h) && r.lists(h, kept[0])
 		if slices.Contains(seeds, h) && !readmits {
-			return !r.views[h.Index].node.StaysOut() && !(member && mayWinFork)
+			return !r.views[h.Index].node.StaysOut() && !(member && mayFork)
 		}
 		return !member
 	}
