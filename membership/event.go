@@ -55,7 +55,8 @@ const (
 	// stays in the ring.
 	Stopped EventKind = "stopped"
 	// Changed reports that the address or metadata of Node changed, and Change says how.
-	// A node emits it about itself only when it starts or stops hosting a kind of entity.
+	// A node emits it about itself only when it starts or stops hosting a kind of entity,
+	// or joins or leaves a [Pool].
 	Changed EventKind = "changed"
 	// Foreign reports that Node is listed in this ring but belongs to another
 	// cluster. Merge the two with [Cluster.Meet], or remove the node. It also reports a node

@@ -18,6 +18,7 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	id := link.Node()
 	listed, heard := c.lists(id)
 	rel := c.identities.Track(link, listed && heard)
+	c.pools.wallet.Linked(id, link) // before the link carries any request
 	if rel == identity.Compatible {
 		return nil
 	}

@@ -1,8 +1,6 @@
 package client
 
 import (
-	"iter"
-
 	"github.com/clusterluck/clusterluck/membership/internal/gossip"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
@@ -75,25 +73,6 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 		m.exact = m.exact && exact
 		if exact || next.Len() >= m.next.Len() {
 			m.next = next
-		}
-	}
-}
-
-// changes yields the items that differ between two tables, as pairs with the same key. The item
-// of a table that lacks the key is zero.
-func changes[V merkle.Item](before, after merkle.Map[V]) iter.Seq2[V, V] {
-	return func(yield func(old, cur V) bool) {
-		for at := range replica.Buckets(&before, replica.Differing(&after, before.Sums())) {
-			for _, cur := range after.Bucket(at) {
-				if old, ok := before.Get(cur.Key()); (!ok || old.Hash() != cur.Hash()) && !yield(old, cur) {
-					return
-				}
-			}
-			for _, old := range before.Bucket(at) {
-				if cur, ok := after.Get(old.Key()); !ok && !yield(old, cur) {
-					return
-				}
-			}
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"iter"
+
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
@@ -64,6 +66,25 @@ func Buckets[V merkle.Item](m *merkle.Map[V], theirs []message.Branch) func(func
 			}
 			for i, sum := range m.Branch(int(b.Index)) {
 				if sum != b.Sums[i] && !yield(b.Index*merkle.Fanout+uint8(i)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Diff yields the items that differ between two tables, as pairs with the same key. The item
+// of a table that lacks the key is zero.
+func Diff[V merkle.Item](before, after merkle.Map[V]) iter.Seq2[V, V] {
+	return func(yield func(old, cur V) bool) {
+		for at := range Buckets(&before, Differing(&after, before.Sums())) {
+			for _, cur := range after.Bucket(at) {
+				if old, ok := before.Get(cur.Key()); (!ok || old.Hash() != cur.Hash()) && !yield(old, cur) {
+					return
+				}
+			}
+			for _, old := range before.Bucket(at) {
+				if cur, ok := after.Get(old.Key()); !ok && !yield(old, cur) {
 					return
 				}
 			}

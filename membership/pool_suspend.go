@@ -1,0 +1,57 @@
+package membership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// cmdSuspendPools drains all pools of a node for the given time, or until it is out of the ring. It keeps
+// the registrations, so that a node which is added again serves as before. A time of 0 ends the suspension.
+const cmdSuspendPools = "suspend-pools"
+
+func (c *Cluster) handleSuspendPools(ctx context.Context, d time.Duration) (struct{}, error) {
+	c.pools.ledger.Suspend(time.Now().Add(d))
+	if d == 0 {
+		return struct{}{}, nil
+	}
+	return struct{}{}, c.revokeGrants(ctx, "")
+}
+
+// withPoolsDrained runs change, an operator's request that takes the members ids out of the ring, once their
+// pools are drained. It gives that half of the time, because an unresponsive member must be removable too.
+func (c *Cluster) withPoolsDrained(ctx context.Context, ids []string, change func() error) error {
+	left := c.kernel.CallTimeout()
+	if deadline, ok := ctx.Deadline(); ok {
+		left = time.Until(deadline)
+	}
+	c.suspendPools(ctx, ids, left, left/2)
+
+	// A change that ran out of time may still take effect, so its suspensions are left to expire.
+	err := change()
+	if err != nil && ctx.Err() == nil {
+		c.suspendPools(ctx, ids, 0, left/4)
+	}
+	return err
+}
+
+// suspendPools sends cmdSuspendPools to those of the members that are in a pool.
+func (c *Cluster) suspendPools(ctx context.Context, ids []string, d, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, id := range ids {
+		if m, _ := c.Member(id); len(hostmeta.Pools(m.Meta)) == 0 || c.view.Load().down(id) {
+			continue
+		}
+		all.Go(func() {
+			if _, err := genserver.Call[struct{}](ctx, c.kernel, EndpointName+"@"+id, cmdSuspendPools, d); err != nil && d > 0 {
+				c.log.Warn("failed to drain the pools of a departing member", "member", id, "err", err)
+			}
+		})
+	}
+	all.Wait()
+}
