@@ -21,8 +21,9 @@ import (
 
 // An audience observes every run of every node in a schedule, only through the public API.
 type audience struct {
-	t        testing.TB
-	starting *observer
+	t           testing.TB
+	starting    *observer
+	workerDelay time.Duration // between the start of a node and that of its worker
 
 	mu       sync.Mutex // also guards the observers
 	runs     []*observer
@@ -38,6 +39,7 @@ type observer struct {
 	config   membership.Config
 	warnings lockedText
 	probes   *clusterhttp.Handler
+	worker   *genserver.Server
 
 	peers      map[string]membership.Member // kept from Events
 	story      map[string][]membership.EventKind
@@ -47,6 +49,7 @@ type observer struct {
 	links      map[string]int // LinkUp events less LinkDown events
 
 	accepted, handled, reported int // casts that this run has sent to the server "app"
+	pooled                      poolCasts
 }
 
 // A numberedCast is the request of the server "app".
@@ -208,6 +211,9 @@ func (o *observer) checkCasts() {
 		if o.handled+o.reported+queued < o.accepted {
 			o.errorf("of %d casts, %d were handled, %d reported and %d are queued", o.accepted, o.handled, o.reported, queued)
 		}
+		if p := &o.pooled; p.handled+p.reported < p.accepted {
+			o.errorf("of %d casts to the pool, %d were handled and %d reported", p.accepted, p.handled, p.reported)
+		}
 		if o.reported > 0 && !o.warned("app") {
 			o.errorf("the loss of %d casts was not logged", o.reported)
 		}
@@ -223,6 +229,9 @@ func (o *observer) countLocked(e transport.Event) {
 	case transport.Dropped, transport.Unconfirmed:
 		if e.Server == "app" {
 			o.reported += int(e.Count)
+		}
+		if e.Server == worker && e.Reason != "not-connected" { // Pool.Cast has not accepted those
+			o.pooled.reported += int(e.Count)
 		}
 	}
 }

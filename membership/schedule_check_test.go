@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing/synctest"
 	"time"
 
@@ -51,6 +52,7 @@ func (s *schedule) settle() bool {
 			o.errorf("CheckRouting = %v with the ring %q, want %q", err, ids(o.Cluster), ids(members[0].Cluster))
 		default:
 			s.checkServes(o)
+			s.checkPool(o)
 		}
 	}
 	if !s.t.Failed() {
@@ -289,5 +291,77 @@ func (s *schedule) checkBursts() {
 		if lost := from.missing() - before; lost != 0 {
 			from.errorf("%d casts of bursts of %d were lost", lost, size)
 		}
+		if from == job {
+			s.checkExitedClient(job)
+		}
+	}
+}
+
+// checkExitedClient checks that a cast to a client that has exited does not stay in a queue.
+func (s *schedule) checkExitedClient(client *observer) {
+	from := pick(s.dice, s.routing()...)
+	_ = from.cast(client.ID(), 0, time.Second)
+	elapse(time.Minute)
+	if p, _ := from.Kernel().Peer(client.ID()); p.Queued > 0 {
+		from.errorf("a cast waits for a client that has exited: %+v", p)
+	}
+	from.checkCasts()
+}
+
+// checkMove restarts a member at a new address, while all nodes dial the old one. Each must reach the
+// member as soon as it has learned of the move.
+func (s *schedule) checkMove() {
+	members := s.routing()
+	movable := slices.DeleteFunc(slices.Clone(members), func(o *observer) bool { return s.deployment.slotOf(o.ID()) < s.deployment.fixed() })
+	if len(members) < 2 || len(movable) == 0 {
+		return
+	}
+	o := pick(s.dice, movable...)
+	s.note("move %s", o.ID())
+	s.deployment.move(s.deployment.slotOf(o.ID()), o.ID())
+	s.close(o)
+	elapse(100 * time.Millisecond)
+
+	senders := append(s.routing(), s.latest["web"])
+	if s.eviction.After == 0 { // otherwise the member could not return after so long
+		s.checkStall(pick(s.dice, senders...), o)
+	}
+	for _, from := range senders {
+		_ = from.cast(o.ID(), 0, time.Millisecond)
+	}
+	elapse(100 * time.Millisecond)
+
+	next := s.replace(o, "same address")
+	var calls sync.WaitGroup
+	for _, from := range senders {
+		calls.Go(func() {
+			if !s.awaitMember(from, next) {
+				return
+			}
+			elapse(time.Millisecond) // the view is published just before the kernel gets the address
+			ctx, cancel := context.WithTimeout(s.Context(), 500*time.Millisecond)
+			defer cancel()
+			if _, err := genserver.Call[string](ctx, from.Kernel(), "id@"+o.ID(), "id", struct{}{}); err != nil {
+				from.errorf("call of a member that has moved: %v", err)
+			}
+		})
+	}
+	calls.Wait()
+	elapse(3 * time.Second)
+}
+
+// checkStall checks that a silent node blocks a sender for at most one dial.
+func (s *schedule) checkStall(from, silent *observer) {
+	var blocked time.Duration
+	for range 20 {
+		began := time.Now()
+		for range 2 * shortQueue {
+			_ = from.cast(silent.ID(), 0, time.Minute)
+		}
+		blocked += time.Since(began)
+		elapse(time.Second)
+	}
+	if blocked > 6*time.Second {
+		from.errorf("the silent node %s has blocked it for %v", silent.ID(), blocked)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,7 +54,7 @@ func TestSchedules(t *testing.T) {
 					t.Logf("it did: %s", strings.Join(s.did, "; "))
 				}
 			}()
-			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, s.play, s.start, serveID)
+			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, s.play, s.start, serveID, s.startWorker)
 		})
 	}
 	t.Attr("seeds", strconv.FormatUint(count, 10))
@@ -76,6 +77,7 @@ type schedule struct {
 	deployment *deployment
 	hung       []*genserver.Server
 	monitors   []monitor
+	casting    sync.WaitGroup
 }
 
 // A monitor is one run's monitor of a server of another.
@@ -131,6 +133,7 @@ func pick[T any](dice *rand.Rand, list ...T) T { return list[dice.IntN(len(list)
 func (s *schedule) play(w *world) {
 	s.world = w
 	defer s.endHangs()
+	defer s.casting.Wait()
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
 	s.deployment = newDeployment(s.seeding, s.size, s.dice.Uint64())
 	for _, slot := range s.deployment.slots {
@@ -139,7 +142,7 @@ func (s *schedule) play(w *world) {
 	s.observe(s.AddClient("web"))
 	elapse(10 * time.Second)
 
-	for _, stress := range []func(){s.checkBacklog, s.checkBursts} {
+	for _, checks := range [][]func(){{s.checkRollout, s.checkBacklog}, {s.checkMove, s.checkBursts}} {
 		for range 7 {
 			s.step()
 			s.traffic()
@@ -155,7 +158,9 @@ func (s *schedule) play(w *world) {
 		if !s.settle() {
 			return
 		}
-		stress()
+		for _, check := range checks {
+			check()
+		}
 	}
 	for _, o := range s.running() {
 		s.close(o)
@@ -180,7 +185,7 @@ func (s *schedule) step() {
 	o := s.at(pick(s.dice, 0, s.dice.IntN(s.size), s.dice.IntN(s.size), s.dice.IntN(s.size)))
 	op := pick(s.dice, "start", "start", "start", "start", "remove", "evict", "update")
 	if o.runs() {
-		op = pick(s.dice, "stop", "stop", "stop", "stop", "restart", "restart", "restart", "meta", "partition", "heal",
+		op = pick(s.dice, "stop", "stop", "stop", "stop", "restart", "restart", "restart", "meta", "drain", "partition", "heal",
 			"remove", "update", "meet", "cut", "hang")
 	}
 	s.note("%s %s", op, o.ID())
@@ -195,6 +200,11 @@ func (s *schedule) step() {
 		s.replace(o, pick(s.dice, starts...))
 	case "meta":
 		s.ok("set metadata", o.SetMeta(s.Context(), map[string]string{"step": strconv.Itoa(len(s.did))}))
+	case "drain":
+		ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+		defer cancel()
+		_ = o.Pool(worker).Drain(ctx) // a sender may be cut off
+		s.ok("register", o.Pool(worker).Register(s.Context()))
 	case "partition":
 		side := slices.DeleteFunc(slices.Sorted(maps.Keys(s.latest)), func(id string) bool { return id != o.ID() && s.dice.IntN(3) > 0 })
 		s.note("with %v", side)
@@ -323,6 +333,7 @@ func (s *schedule) traffic() {
 		_ = o.Broadcast(s.Context(), fmt.Sprint(o.number, len(s.did)), nil)
 		for range 4 {
 			_ = o.cast(o.Owner(strconv.Itoa(s.dice.Int())), 0, time.Millisecond)
+			s.casting.Go(func() { _ = o.castToPool(0, time.Second) })
 		}
 	}
 }
