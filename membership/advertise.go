@@ -19,10 +19,10 @@ const addrCheckEvery = 5
 func (c *Cluster) checkAddrs(ctx context.Context) {
 	if _, port, err := net.SplitHostPort(c.addr); c.cfg.Network == nil {
 		if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
-			c.log.Warn("advertised address is not host:port; other nodes may be unable to dial it", "addr", c.addr)
+			c.logQueue.Logger().Warn("advertised address is not host:port; other nodes may be unable to dial it", "addr", c.addr)
 		}
 	}
-	checker := addrcheck.New(c.kernel, c.addr, c.log)
+	checker := addrcheck.New(c.kernel, c.addr, c.logQueue.Logger())
 	var searched *view
 	for {
 		select {

@@ -1,10 +1,8 @@
 package membership
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +12,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/identity"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 // ErrClient reports that a client was asked for an operation that only a member can run.
@@ -94,22 +91,4 @@ func (g *gossip) tryNextCookie(now time.Time) {
 	}
 	g.cookieTried = now
 	_ = g.kernel.PickCookies(slices.Concat(accepted[1:], accepted[:1])...) // fails only if SetCookies has replaced them
-}
-
-// quietClients is the kernel's log handler. It lowers the records about the links
-// of clients to debug level, because hundreds of them connect and exit routinely.
-type quietClients struct{ slog.Handler }
-
-// Handle implements [slog.Handler].
-func (h quietClients) Handle(ctx context.Context, r slog.Record) error {
-	client, routine := false, r.Message == transport.LinkUp.String() || r.Message == transport.LinkDown.String()
-	for a := range r.Attrs {
-		client = client || a.Key == "node" && message.IsClient(a.Value.String())
-	}
-	if client && routine {
-		if r.Level = slog.LevelDebug; !h.Enabled(ctx, r.Level) {
-			return nil
-		}
-	}
-	return h.Handler.Handle(ctx, r)
 }

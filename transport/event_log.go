@@ -2,7 +2,12 @@ package transport
 
 import (
 	"context"
+	"errors"
+	"io"
 	"log/slog"
+	"net"
+
+	"github.com/clusterluck/clusterluck/transport/internal/failurelog"
 )
 
 // serverFull is an event that only the logger receives: requests from Node have been waiting for
@@ -21,6 +26,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 		return slog.LevelWarn, "a connection has reached its limit on streams, and further ones wait"
 	case e.Kind == GaveUp:
 		return slog.LevelWarn, "stopped redialing after too many failed attempts"
+	case e.Kind == DialFailed && isTLSRejection(e.Err):
+		return slog.LevelWarn, "TLS handshake failed; check the certificates of both nodes"
 	case e.Kind == LinkUp, e.Kind == LinkDown:
 		if e.Peer.Role == RoleNode { // clients connect and disconnect routinely
 			return slog.LevelInfo, e.Kind.String()
@@ -35,6 +42,20 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 		return slog.LevelWarn, "incoming casts were dropped"
 	}
 	return slog.LevelDebug, e.Kind.String()
+}
+
+// isTLSRejection reports whether either node has rejected the other in a TLS handshake. A handshake
+// that only breaks off is routine when a node stops.
+func isTLSRejection(err error) bool {
+	op, isOp := errors.AsType[*net.OpError](err)
+	switch {
+	case !errors.Is(err, ErrTLS):
+		return false
+	case isOp:
+		return op.Op == "remote error" // an alert
+	}
+	brokeOff := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe)
+	return !brokeOff && !isTimeout(err) && !isReset(err) && !errors.Is(err, context.Canceled)
 }
 
 // logEvent logs an event. Warnings have a limit on repeats.
@@ -63,13 +84,32 @@ func (k *Kernel) logEvent(e *Event) {
 	add("addr", e.Addr)
 	add("via", e.Peer.Via)
 	add("reason", e.Reason)
-	if e.Count > 0 {
+	switch {
+	case e.Count == 0:
+	case e.Kind == Dropped, e.Kind == Unconfirmed, e.Kind == Lost:
+		args = append(args, "count", failurelog.Count(e.Count))
+	default:
 		args = append(args, "count", e.Count)
 	}
-	if e.Err != nil {
+	closedCleanly := e.Kind == LinkDown && errors.Is(e.Err, errLeft) && errors.Is(e.Err, io.EOF)
+	if e.Err != nil && !closedCleanly {
 		args = append(args, "err", e.Err)
 	}
 	r := slog.NewRecord(e.Time, level, message, 0)
 	r.Add(args...)
 	_ = log.Handler().Handle(context.Background(), r) // a logging error cannot be reported
+}
+
+// closeLog logs the remaining events and counts of lost casts. It stops waiting when late is closed.
+func (k *Kernel) closeLog(late <-chan struct{}) {
+	k.logs.close(late)
+	flushed := make(chan struct{})
+	k.spawnLoose(func() {
+		defer close(flushed)
+		failurelog.Flush(k.failures)
+	})
+	select {
+	case <-flushed:
+	case <-late:
+	}
 }

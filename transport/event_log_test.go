@@ -1,7 +1,14 @@
 package transport
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
+	"net"
+	"os"
 	"strings"
 	"testing"
 )
@@ -16,6 +23,22 @@ func TestWarningsStateWhatHappened(t *testing.T) {
 		k.logEvent(&Event{Kind: kind, Node: "b"})
 		if got := strings.TrimSpace(log.String()); got != want {
 			t.Errorf("logged %s, want %s", got, want)
+		}
+	}
+}
+
+func TestOnlyRejectedTLSHandshakesAreWarnings(t *testing.T) {
+	for cause, want := range map[error]slog.Level{
+		&tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.Expired}}: slog.LevelWarn,
+		&net.OpError{Op: "remote error", Err: errors.New("tls: expired certificate")}:              slog.LevelWarn,
+
+		&net.OpError{Op: "read", Err: net.ErrClosed}: slog.LevelDebug,
+		io.EOF:                 slog.LevelDebug,
+		os.ErrDeadlineExceeded: slog.LevelDebug,
+	} {
+		e := &Event{Kind: DialFailed, Err: fmt.Errorf("%w: %w", ErrTLS, cause)}
+		if got, _ := new(Kernel).describeEvent(e); got != want {
+			t.Errorf("%v is logged at level %v, want %v", e.Err, got, want)
 		}
 	}
 }

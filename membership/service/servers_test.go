@@ -3,7 +3,9 @@ package service_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -58,6 +60,24 @@ func TestFailedInitSkipsTheLaterServers(t *testing.T) {
 		})).wait()
 		if !errors.Is(err, failure) || !slices.Equal(ran, []string{"p", "q"}) {
 			w.Errorf("Run returned %v after the init functions %v, want the error of q after p and q", err, ran)
+		}
+	})
+}
+
+func TestRunLogsEachChangeOfAMemberOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var log strings.Builder
+		a := w.start("a", func(c *service.Config) {
+			c.Kinds, c.Node.Logger = nil, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		})
+		w.start("b", func(c *service.Config) { c.Kinds = nil })
+		w.pass(10 * time.Second)
+		w.network.Cut("b", "a")
+		w.pass(time.Minute)
+		a.signal()
+		a.wait()
+		if n := strings.Count(log.String(), "event=down"); n != 1 {
+			w.Errorf("the log has %d lines about the failure, want 1", n)
 		}
 	})
 }

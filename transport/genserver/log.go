@@ -55,7 +55,7 @@ func (ep *endpoint) logLostCast(event string, why error) {
 		return
 	}
 	code, _, _ := describe(why)
-	log.Warn("local casts were dropped", "server", Label(ep.name), "event", event, "reason", code)
+	log.Warn("local casts were dropped", "server", Label(ep.name), "event", event, "reason", code, "count", failurelog.Count(1))
 }
 
 // logFailure logs an error of the server's life cycle.

@@ -46,7 +46,7 @@ type Change struct {
 type Config struct {
 	// Period is the probe interval.
 	Period time.Duration
-	// Log receives a line for each change.
+	// Log receives a line for each change. It must not block.
 	Log *slog.Logger
 	// Live returns the record of a member that is alive or suspect, and otherwise nil.
 	Live func(id string) *liveness.Rec

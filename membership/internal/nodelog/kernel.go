@@ -1,0 +1,71 @@
+package nodelog
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership/internal/message"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// KernelLogger returns the logger for the kernel of the node self, whose gossip server has the given
+// name. The queue's logger must have self as its "node", so the kernel's "node" becomes "peer".
+func (q *Queue) KernelLogger(self, gossip string) *slog.Logger {
+	return slog.New(kernelHandler{Handler: q.log.Handler(), queue: q, self: self, gossip: gossip})
+}
+
+type kernelHandler struct {
+	slog.Handler
+	queue        *Queue
+	self, gossip string
+}
+
+// Handle implements [slog.Handler].
+func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
+	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	var peer, server string
+	var essential bool
+	for a := range r.Attrs {
+		switch a.Key {
+		case "node":
+			a.Key, peer = "peer", a.Value.String()
+		case "server":
+			server = a.Value.String()
+		case "count", "stack":
+			essential = true
+		}
+		out.AddAttrs(a)
+	}
+
+	// Hundreds of clients connect and exit routinely.
+	aboutLink := r.Message == transport.LinkUp.String() || r.Message == transport.LinkDown.String()
+	if aboutLink && message.IsClient(peer) {
+		out.Level = slog.LevelDebug
+		if !h.Enabled(ctx, out.Level) {
+			return nil
+		}
+	}
+
+	// The queue could omit a count of lost casts, or still hold a crash when the program exits. Those
+	// records bypass it, and so do the program's own faults. Neither delays a link or gossip.
+	ofProgram := server != "" && server != h.gossip
+	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == ""
+	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {
+		return h.Handler.Handle(ctx, out)
+	}
+	h.queue.add(h.Handler, out)
+	return nil
+}
+
+// WithAttrs implements [slog.Handler]. It does not repeat the node's ID.
+func (h kernelHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.Handler = h.Handler.WithAttrs(slices.DeleteFunc(attrs, slog.String("node", h.self).Equal))
+	return h
+}
+
+// WithGroup implements [slog.Handler].
+func (h kernelHandler) WithGroup(name string) slog.Handler {
+	h.Handler = h.Handler.WithGroup(name)
+	return h
+}
