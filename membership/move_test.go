@@ -105,3 +105,28 @@ func TestCastsToAClientLastUntilItHasExited(t *testing.T) {
 		})
 	}
 }
+
+func TestCallKeyFailsOverOnceItsOwnerIsKnownToHaveStopped(t *testing.T) {
+	ring(t, 5, func(w *world) {
+		client := w.AddClient("web")
+		w.WaitAgree()
+		elapse(time.Minute)
+
+		// The client learns of the shutdown only at its next poll, because the owner is not its source.
+		call := membership.KeyCall{Server: membership.EndpointName, Event: "status", Value: struct{}{}, Copies: 2}
+		for connected := true; connected; {
+			call.Key += "k"
+			p, _ := client.Kernel().Peer(client.Owner(call.Key))
+			connected = p.Connected
+		}
+		owner := client.Owner(call.Key)
+		w.Node(owner).Close()
+		w.Partition(owner)
+
+		start := time.Now()
+		_, err := membership.CallKey[membership.State](w.Context(), client, call)
+		if took := time.Since(start); err != nil || took > 2*time.Second {
+			w.Errorf("the call took %v: %v", took, err)
+		}
+	})
+}
