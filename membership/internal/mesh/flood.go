@@ -17,32 +17,31 @@ const newcomerFor = linkDelayMax + 2
 // unless half of the neighbors are not linked. If successors is positive and that many are
 // linked, it also omits the other neighbors: every member receives a copy on each such circle.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
-	links := make([]*Peer, 0, m.peers.up)
 	wanted, linked := 0, 0
-	for _, p := range m.peers.list {
-		if p.wanted() {
-			wanted++
-		}
-		if !p.Member() {
+	for _, p := range m.peers.active {
+		if !p.wanted() {
 			continue
 		}
-		links = append(links, p)
-		if p.wanted() {
+		wanted++
+		if p.Member() {
 			linked++
 		}
 	}
 	if !m.around.sparse || 2*linked <= wanted {
-		return links
+		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
+
 	next := make([]string, 0, Circles)
 	for _, id := range m.around.next {
 		if p := m.peers.get(id); len(next) < successors && p.Member() {
 			next = append(next, id)
 		}
 	}
-	return slices.DeleteFunc(links, func(p *Peer) bool {
+	return slices.DeleteFunc(slices.Clone(m.peers.active), func(p *Peer) bool {
 		switch {
-		case now.Before(p.arrived.Add(newcomerFor * m.cfg.Period)):
+		case !p.Member():
+			return true
+		case m.isNewcomer(now, p):
 			return false
 		case successors > 0 && len(next) == successors:
 			return !slices.Contains(next, p.ID)
@@ -55,5 +54,11 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 func (m *Mesh) arrived(now time.Time, id string) {
 	if p := m.peers.get(id); p.Up() {
 		p.arrived = now
+		m.peers.active.add(p)
 	}
+}
+
+// isNewcomer reports whether a peer has arrived within the last newcomerFor Periods.
+func (m *Mesh) isNewcomer(now time.Time, p *Peer) bool {
+	return now.Before(p.arrived.Add(newcomerFor * m.cfg.Period))
 }

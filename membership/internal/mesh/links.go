@@ -69,6 +69,7 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	if p.wanted() {
 		return
 	}
+	m.peers.active.add(p)
 	p.since = now
 	if !m.replica.Seen(id) { // the record may have been collected
 		m.Disagree(id)
@@ -139,7 +140,7 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 	}
 	m.next = time.Time{}
 	m.invite(now, out)
-	for _, p := range slices.Clone(m.peers.list) {
+	for _, p := range slices.Clone(m.peers.active) {
 		if p.intent == idle || p.intent == held {
 			continue
 		}

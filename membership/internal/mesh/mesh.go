@@ -70,7 +70,7 @@ func (m *Mesh) Reset(keep []string, out *effect.Output) {
 			out.Link(effect.Drop, p.ID, "")
 		}
 		if p.Up() {
-			m.peers.list = append(m.peers.list, &Peer{ID: p.ID, Unidentified: true, link: p.link, ring: p.ring, features: p.features})
+			*m.peers.make(p.ID) = Peer{ID: p.ID, Unidentified: true, link: p.link, ring: p.ring, features: p.features}
 			m.peers.up++
 		}
 	}
@@ -185,4 +185,5 @@ func (m *Mesh) Wake(now time.Time) { m.next = now }
 func (m *Mesh) Tick(now time.Time, hurry bool, out *effect.Output) {
 	m.openLinks(now, hurry, out)
 	m.repeatHellos(now, out)
+	m.peers.active = slices.DeleteFunc(m.peers.active, func(p *Peer) bool { return p.intent == idle && !m.isNewcomer(now, p) })
 }

@@ -107,3 +107,33 @@ func TestInsertedMemberIsDialedDespiteLeftoverRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestLinksOfCallsAreNotScanned(t *testing.T) {
+	var ids []string
+	for i := range 100 {
+		ids = append(ids, fmt.Sprint("n", i))
+	}
+	m, now, out := newMesh(ids[0], ids...), replicatest.Start, new(effect.Output)
+	neighbors := len(m.Peers())
+	var distant string
+	for _, id := range ids[1:] {
+		m.LinkUp(now, id, out)
+		m.Identify(id, true)
+		if !m.near(id) {
+			distant = id
+		}
+	}
+	check := func(when string, want int) {
+		t.Helper()
+		m.Tick(now, false, out)
+		if flooded, scanned := len(m.FloodLinks(now, 0)), len(m.peers.active); flooded != want || scanned != want {
+			t.Errorf("%s: %d links are flooded and %d scanned, want %d", when, flooded, scanned, want)
+		}
+	}
+
+	check("with all members linked", neighbors)
+	m.Entered(now, distant, out)
+	check("with a newcomer", neighbors+1)
+	now = now.Add(newcomerFor * time.Second)
+	check("once it has its own neighbors", neighbors)
+}

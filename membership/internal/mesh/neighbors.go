@@ -189,7 +189,7 @@ func (m *Mesh) relink(now time.Time, before neighbors, out *effect.Output) {
 			}
 		}
 	}
-	for _, p := range slices.Clone(m.peers.list) {
+	for _, p := range slices.Clone(m.peers.active) {
 		if p.wanted() && !m.near(p.ID) && !m.cfg.InUse(p.ID) {
 			m.unwant(now, p.ID)
 		}

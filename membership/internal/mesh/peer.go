@@ -125,44 +125,72 @@ func (p *Peer) kept() bool { return p.intent == held || p.intent == released }
 // agreed reports whether the link has agreement.
 func (p *Peer) agreed() bool { return p.trust == agreed || p.trust == confirmed }
 
-// peers holds the nodes to which this node has, or wants, a link.
+// peers holds the nodes to which this node has, or wants, a link. Calls may open a link to every
+// member, so the work for a tick or a message must not scan list.
 type peers struct {
-	list    []*Peer // ascending by ID
-	last    *Peer   // caches the result of get, which one message calls many times
+	byID    map[string]*Peer
+	list    peerList
+	active  peerList // includes every peer whose intent is not idle, and every newcomer
+	last    *Peer    // caches the result of get, which one message calls many times
 	up      int
 	opening int // number of dials in flight
 }
 
-func (p *peers) search(id string) (int, bool) {
-	return slices.BinarySearchFunc(p.list, id, func(p *Peer, id string) int { return strings.Compare(p.ID, id) })
-}
-
 // get returns the peer with the given ID, or nil.
 func (p *peers) get(id string) *Peer {
-	if p.last == nil || p.last.ID != id {
-		i, ok := p.search(id)
-		if !ok {
-			return nil
-		}
-		p.last = p.list[i]
+	if p.last != nil && p.last.ID == id {
+		return p.last
+	}
+
+	// Most messages come from neighbors, which are in the processor's cache.
+	if i, found := p.active.search(id); found {
+		p.last = p.active[i]
+	} else {
+		p.last = p.byID[id]
 	}
 	return p.last
 }
 
 // make returns the peer with the given ID, and creates it if necessary.
 func (p *peers) make(id string) *Peer {
-	i, ok := p.search(id)
-	if !ok {
-		p.list = slices.Insert(p.list, i, &Peer{ID: id, features: assumedFeatures})
+	if q := p.get(id); q != nil {
+		return q
 	}
-	return p.list[i]
+	if p.byID == nil {
+		p.byID = make(map[string]*Peer)
+	}
+	q := &Peer{ID: id, features: assumedFeatures}
+	p.byID[id] = q
+	p.list.add(q)
+	return q
 }
 
 // forget deletes a peer unless it is linked, wanted or kept.
 func (p *peers) forget(id string) {
-	if i, ok := p.search(id); ok && !p.list[i].Up() && p.list[i].intent == idle {
-		p.list = slices.Delete(p.list, i, i+1)
+	if q := p.get(id); q != nil && !q.Up() && q.intent == idle {
+		delete(p.byID, id)
+		p.list.remove(q)
+		p.active.remove(q)
 		p.last = nil
+	}
+}
+
+// A peerList is a set of peers, in ascending order of ID.
+type peerList []*Peer
+
+func (l *peerList) search(id string) (int, bool) {
+	return slices.BinarySearchFunc(*l, id, func(p *Peer, id string) int { return strings.Compare(p.ID, id) })
+}
+
+func (l *peerList) add(p *Peer) {
+	if i, found := l.search(p.ID); !found {
+		*l = slices.Insert(*l, i, p)
+	}
+}
+
+func (l *peerList) remove(p *Peer) {
+	if i := slices.Index(*l, p); i >= 0 {
+		*l = slices.Delete(*l, i, i+1)
 	}
 }
 
