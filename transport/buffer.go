@@ -19,8 +19,7 @@ const bufferStep = 2 << 10
 // bufferMax is the size of the largest buffer. It holds any frame, or a chunked body that needs no credit.
 const bufferMax = max(wire.FrameHeaderLen+wire.FrameMax, streamCredit)
 
-// buffers holds the released buffers, by size class. It stays empty on a node whose
-// services release none.
+// buffers holds the released buffers, by size class.
 var buffers [bufferMax/bufferStep + 2]sync.Pool
 
 // newBuffer returns a buffer for n bytes, at most bufferMax, with arbitrary contents.

@@ -358,6 +358,28 @@ func FuzzDirect(f *testing.F) {
 	})
 }
 
+func TestParseDirectCopiesOrDeclines(t *testing.T) {
+	want := order{1, "user", "item", 3, true, []string{"gift"}, []byte("body")}
+	data, err := Marshal(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var got order
+	if ParseDirect(data[:len(data)-1], &got) || !reflect.DeepEqual(got, order{}) {
+		t.Errorf("truncated data was accepted, or changed the target to %v", got)
+	}
+	if ParseDirect(data, new(any)) || ParseDirect(data, new(cbor.RawMessage)) || ParseDirect(data, new(chan int)) || ParseDirect[order](data, nil) {
+		t.Error("an unsupported target was accepted")
+	}
+
+	ok := ParseDirect(data, &got)
+	clear(data)
+	if !ok || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v after the input was overwritten, want %v", got, ok, want)
+	}
+}
+
 func BenchmarkOrder(b *testing.B) {
 	var v any = order{1 << 40, "user:4711", "sku-000123", 3, true, []string{"gift", "express"}, make([]byte, 64)}
 	data, err := Marshal(v)
