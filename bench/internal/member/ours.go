@@ -2,9 +2,12 @@ package member
 
 import (
 	"context"
+	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // ours returns this project's implementation, with default settings and no data directory.
@@ -71,6 +74,32 @@ func (n *luckNode) Leave(ctx context.Context) error {
 func (n *luckNode) Broadcast(ctx context.Context, body []byte) error {
 	return n.Cluster.Broadcast(ctx, "bench", body)
 }
+
+func (n *luckNode) ServeCalls() error {
+	_, err := genserver.Start(n.Kernel(), "bench", func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, key string) (string, error) { return key, nil })
+		return nil
+	})
+	return err
+}
+
+func (n *luckNode) KeyOf(index int) (string, error) {
+	id := Name(index)
+	for i := range 1 << 20 {
+		if key := strconv.Itoa(i); n.Owner(key) == id {
+			return key, nil
+		}
+	}
+	return "", fmt.Errorf("%s owns no key", id)
+}
+
+func (n *luckNode) CallKey(key string) (linked bool, err error) {
+	peer, _ := n.Kernel().Peer(n.Owner(key))
+	_, err = membership.CallKey[string](context.Background(), n.Cluster, membership.KeyCall{Key: key, Server: "bench", Event: "echo", Value: key})
+	return peer.Connected, err
+}
+
+func (n *luckNode) Links() int { return n.Kernel().Stats().Links }
 
 func (n *luckNode) Abort() {
 	n.cancel()

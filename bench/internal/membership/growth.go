@@ -19,19 +19,25 @@ type growthGoals struct {
 const (
 	growthMax = 2 * time.Minute // from the last join until the cluster is idle
 	window    = 2 * time.Second // of a CPU measurement
+
+	// oneHeapMax is the largest cluster that shares one process. A collection of a larger heap stalls the nodes.
+	oneHeapMax = 512
 )
 
 // growth grows a cluster to n nodes at a fixed rate, which may overload the machine. Once the
-// cluster is idle, it adds one more node, and then kills 2% of the nodes at once. The goals are
-// absolute, so memberlist does not run.
+// cluster is idle, it adds one more node, kills 2% of the nodes at once, and makes calls by key. The
+// goals are absolute, so memberlist does not run.
 //
-// It never forces a garbage collection, and so does not measure memory: the nodes share one
-// heap, whose collection stalls all of them at once.
+// It never forces a garbage collection in a shared process, because that stalls all of its nodes at once.
 func (b *bench) growth(n int, g growthGoals) report.Work {
 	run := func() ([]report.Row, error) {
 		victims := max(n/50, 1)
 		gap := time.Duration(float64(time.Second) / b.env.JoinRate)
-		c, took, err := form(&cluster{system: member.Systems()[ours], limit: growthMax, gap: gap}, n-victims, victims)
+		c := &cluster{system: member.Systems()[ours], limit: growthMax, gap: gap}
+		if n > oneHeapMax {
+			c.perProcess = oneHeapMax / 4
+		}
+		c, took, err := form(c, n-victims, victims)
 		if err != nil {
 			return nil, err
 		}
@@ -45,6 +51,7 @@ func (b *bench) growth(n int, g growthGoals) report.Work {
 			{"while growing", func() error { return r.settle(converged) }},
 			{"during that join", r.joinOne},
 			{"after the kill", r.killAll},
+			{"under calls by key", func() error { return r.callByKey(b.callsFor()) }},
 		} {
 			if err := r.measure(p); err != nil {
 				return r.rows, &apartError{c.system, err}
@@ -61,7 +68,7 @@ func (b *bench) growth(n int, g growthGoals) report.Work {
 // lateError reports that a cluster of n nodes did not converge, and whether the machine was saturated.
 func (c *cluster) lateError(n int) error {
 	late := fmt.Errorf("%d nodes %w within %v of the last join", n, errLate, growthMax)
-	a, err := c.most.Do(nodehost.Order{Load: true})
+	a, err := c.askShared(nodehost.Order{Load: true})
 	if err != nil {
 		return errors.Join(late, err)
 	}
@@ -87,13 +94,13 @@ type phase struct {
 	run  func() error
 }
 
-// measure runs a phase, and reports the load of the shared process since the previous one ended.
+// measure runs a phase, and reports the load of the shared processes since the previous one ended.
 func (r *growing) measure(p phase) error {
 	first := len(r.rows)
 	if err := p.run(); err != nil {
 		return err
 	}
-	a, err := r.most.Do(nodehost.Order{Load: true})
+	a, err := r.askShared(nodehost.Order{Load: true})
 	if err != nil {
 		return err
 	}
@@ -121,7 +128,7 @@ func (r *growing) settle(converged time.Duration) error {
 	r.add("converged after the last join", "s", converged.Seconds(), -1)
 	took := converged
 	for ; took < growthMax; took += window {
-		a, err := r.most.Do(nodehost.Order{Idle: window})
+		a, err := r.askShared(nodehost.Order{Idle: window})
 		if err != nil {
 			return err
 		}
@@ -131,7 +138,7 @@ func (r *growing) settle(converged time.Duration) error {
 	}
 	r.add("idle after the last join", "s", took.Seconds(), r.goals.idle)
 	time.Sleep(2 * window) // until the last links have opened
-	a, err := r.most.Do(nodehost.Order{Idle: window})
+	a, err := r.askShared(nodehost.Order{Idle: window})
 	if err != nil {
 		return err
 	}
@@ -146,7 +153,7 @@ func (r *growing) joinOne() error {
 	if err := r.start(r.most, 1, 0); err != nil {
 		return err
 	}
-	before, err := r.most.Do(nodehost.Order{})
+	before, err := r.askShared(nodehost.Order{})
 	if err != nil {
 		return err
 	}
@@ -155,7 +162,7 @@ func (r *growing) joinOne() error {
 		return err
 	}
 	time.Sleep(window)
-	after, err := r.most.Do(nodehost.Order{})
+	after, err := r.askShared(nodehost.Order{})
 	if err != nil {
 		return err
 	}
@@ -193,7 +200,7 @@ func (r *growing) killAll() error {
 // falsePositives counts the nodes with an index below live that were declared down since the
 // last count.
 func (r *growing) falsePositives(when string, live int) error {
-	a, err := r.most.Do(nodehost.Order{Falls: true})
+	a, err := r.askShared(nodehost.Order{Falls: true})
 	down := make(map[int]bool)
 	for _, f := range a.Falls {
 		if f.About < live {

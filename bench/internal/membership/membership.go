@@ -53,10 +53,14 @@ func (b *bench) works(env report.Env) []report.Work {
 	if env.Nodes > 0 || env.Quick {
 		works = append(works, b.growth(b.sizes()[0], growthGoals{idle: 60, join: 0.3, killed: 5}))
 	}
+	lossTraffic := 0.9
+	if b.size() < troubled {
+		lossTraffic = 2 // memberlist gossips far less in a small cluster
+	}
 	return append(works,
 		b.deaths(deathGoals{killed: 250, times: 40, silent: 0.6}),
 		b.broadcasts(50),
-		b.losses(0.9),
+		b.losses(lossTraffic),
 		b.stalls(0.1),
 		b.partition(2),
 	)

@@ -119,3 +119,15 @@ func TestSaturationIsNoted(t *testing.T) {
 		}
 	}
 }
+
+func TestQuickRunHasNoRatioForPacketLoss(t *testing.T) {
+	s := new(samples)
+	s.add(ours, "sent", 300)
+	s.add(rival, "sent", 100)
+	for _, quick := range []bool{false, true} {
+		b := &bench{env: report.Env{Quick: quick}}
+		if r := b.payload(s, "payload", 2); (r.Ratio == 3) == quick || (r.Status == report.Skipped) != quick {
+			t.Errorf("quick %v: got the ratio %v and the status %q", quick, r.Ratio, r.Status)
+		}
+	}
+}

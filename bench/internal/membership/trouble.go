@@ -14,8 +14,11 @@ const troubled = 64
 
 const quickNote = "not measured: skipped in a quick run"
 
-// size returns troubled, or a smaller cluster size in a quick run.
+// size returns troubled, a smaller cluster size in a quick run, or the size that -nodes selects.
 func (b *bench) size() int {
+	if b.env.Nodes > 0 {
+		return b.env.Nodes
+	}
 	if b.env.Quick {
 		return 8
 	}
@@ -94,7 +97,11 @@ func (s *samples) reached(work string) report.Row {
 // relative to memberlist's.
 func (b *bench) losses(traffic float64) report.Work {
 	const loss, more = 0.25, 0.3
+	// A small cluster has few path tests, which dominate its traffic, so it needs a longer sample.
 	lasts := 30 * time.Second
+	if b.size() < troubled {
+		lasts = 2 * time.Minute
+	}
 	if b.env.Quick {
 		lasts = time.Second
 	}
@@ -132,13 +139,22 @@ func (b *bench) losses(traffic float64) report.Work {
 		falls := s.below(s.row(at("false positives", loss), "", "falls"), 0, "falls")
 		falls.Note = fmt.Sprintf("in %v, summed over all nodes, in the worst run", lasts)
 		return []report.Row{
-			falls, s.atMost(s.row(at("payload per second per node", loss), "B", "sent"), traffic, "sent"),
+			falls, b.payload(s, at("payload per second per node", loss), traffic),
 			s.reached(at("broadcasts of 100 that reach all", more)), s.row(at("a broadcast reaches all", more), "ms", "took"),
 		}, nil
 	}
 	return b.work("packet loss", run,
 		fmt.Sprintf("false positives at %.0f %%: ours <= 0", 100*loss), fmt.Sprintf("payload: ours/memberlist <= %gx", traffic),
 		fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
+}
+
+// payload returns the row for the traffic under packet loss. The one second of a quick run says nothing
+// about it.
+func (b *bench) payload(s *samples, name string, times float64) report.Row {
+	if b.env.Quick {
+		return b.later(name)
+	}
+	return s.atMost(s.row(name, "B", "sent"), times, "sent")
 }
 
 // stalls counts false positives about healthy nodes while other nodes repeatedly pause for 8 seconds and run for one.

@@ -7,7 +7,7 @@ package nodehost
 import "time"
 
 // An Order is a command to the child process. At most one of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Faults,
-// Falls and Load selects the action, and the other fields are its arguments.
+// Falls, Load, Serve and Call selects the action, and the other fields are its arguments.
 type Order struct {
 	Start  int           `json:"start,omitempty"`  // start this many nodes, from index First
 	First  int           `json:"first,omitempty"`  // index of the first node that the command applies to
@@ -24,10 +24,12 @@ type Order struct {
 	Idle   time.Duration `json:"idle,omitempty"`   // sleep this long, and report the resource use
 	Memory bool          `json:"memory,omitempty"` // report the nodes' memory
 	Casts  int           `json:"casts,omitempty"`  // broadcast this many messages, and wait up to Limit
-	Gap    time.Duration `json:"gap,omitempty"`    // for Casts and Meet: the interval between two
+	Gap    time.Duration `json:"gap,omitempty"`    // for Casts, Call and Meet: the interval between two
 	Faults *Faults       `json:"faults,omitempty"` // replace the network's faults
 	Falls  bool          `json:"falls,omitempty"`  // report the nodes seen going down since the last such command
 	Load   bool          `json:"load,omitempty"`   // report the load since the last such command
+	Serve  bool          `json:"serve,omitempty"`  // make the nodes answer calls by key
+	Call   int           `json:"call,omitempty"`   // until Limit, call keys of this many nodes, from index First
 }
 
 // Faults describes the packet loss and the partition to inject.
@@ -51,6 +53,7 @@ type Answer struct {
 	Usage
 	Memory
 	Load
+	Called
 	Took  []int64 `json:"took,omitempty"`  // nanoseconds for each broadcast to reach all nodes; 0 if it did not
 	Share float64 `json:"share,omitempty"` // fraction of the expected deliveries that happened
 	Falls []Fall  `json:"falls,omitempty"`

@@ -27,13 +27,14 @@ const meetMax = 20 * time.Second
 
 // A process is the state of the child process.
 type process struct {
-	system member.System
-	net    *packetloss.Net
-	book   *book
-	nodes  map[int]member.Node
-	empty  Memory // memory in use before the first node started
-	falls  int    // number of falls already reported
-	load   loadMeter
+	system  member.System
+	net     *packetloss.Net
+	book    *book
+	nodes   map[int]member.Node
+	empty   Memory // memory in use before the first node started
+	falls   int    // number of falls already reported
+	load    loadMeter
+	callers []member.Caller // the nodes that serve calls
 }
 
 // Serve is the main function of the child process. It runs nodes of the named system, and executes commands from in until EOF.
@@ -94,6 +95,10 @@ func (p *process) obey(o Order) (a Answer, err error) {
 		a.Falls = p.fallen()
 	case o.Load:
 		a.Load = p.load.next()
+	case o.Serve:
+		err = p.serveCalls()
+	case o.Call > 0:
+		a.Called, err = p.call(o)
 	}
 	a.Done, a.Nodes, a.Across = time.Now().UnixNano(), len(p.nodes), p.net.Across()
 	a.Spent = measure.Process.Now()

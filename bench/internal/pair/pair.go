@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"strings"
 	"time"
 
@@ -39,6 +40,7 @@ type Pair struct {
 type question struct {
 	Expect int           `json:"expect,omitempty"` // number of casts to expect
 	Idle   time.Duration `json:"idle,omitempty"`   // wait for the casts, until none has arrived for this long
+	Heap   int           `json:"heap,omitempty"`   // bytes to keep alive from now on
 }
 
 // answer is a reply from the server process.
@@ -71,9 +73,12 @@ func Serve(name string, in io.Reader, out io.Writer) error {
 			return err
 		}
 		var a answer
-		if q.Expect > 0 {
+		switch {
+		case q.Heap > 0:
+			defer runtime.KeepAlive(LiveHeap(q.Heap))
+		case q.Expect > 0:
 			sink.Expect(q.Expect)
-		} else {
+		default:
 			a.Tally = sink.Wait(q.Idle)
 		}
 		if err := say.Encode(a); err != nil {
@@ -118,6 +123,22 @@ func StartOver(s system.System, path Path) (*Pair, error) {
 		return nil, errors.Join(err, c.Stop())
 	}
 	return p, nil
+}
+
+// LiveHeap returns n bytes in objects of 1 KiB, which stand for the data of an application.
+func LiveHeap(n int) []*[1 << 10]byte {
+	objects := make([]*[1 << 10]byte, n>>10)
+	for i := range objects {
+		objects[i] = new([1 << 10]byte)
+	}
+	runtime.GC() // so that the next collection is paced by the new size
+	return objects
+}
+
+// GrowHeap makes the server keep a [LiveHeap] of n bytes until it exits.
+func (p *Pair) GrowHeap(n int) error {
+	_, err := p.put(question{Heap: n}, startMax)
+	return err
 }
 
 // Expect tells the server how many casts will come.

@@ -79,6 +79,10 @@ func serveOurs(sink *Sink, opt optIns) (*Server, error) {
 	_, err = genserver.Start(k, oursEcho, func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req []byte) ([]byte, error) { return req, nil })
 		genserver.Handle(s, "order", func(_ context.Context, _ genserver.From, req Order) (Order, error) { return req, nil })
+		genserver.Handle(s, "take order", func(_ context.Context, _ genserver.From, req Order) (struct{}, error) {
+			sink.Take(req.Body)
+			return struct{}{}, nil
+		})
 		handle := genserver.Handle[[]byte, struct{}]
 		if opt.borrow {
 			handle = genserver.HandleBorrowed[struct{}]
@@ -135,6 +139,29 @@ func (c *oursClient) CallStruct(req Order) (Order, error) {
 
 func (c *oursClient) Cast(body []byte) error {
 	return genserver.Cast(context.Background(), c.kernel, c.echo, "take", body)
+}
+
+// InStructs returns this project's system, with a client that sends each cast as the body of an [Order].
+func InStructs() System {
+	s := genServer()
+	s.Dial = func(addr string) (Client, error) {
+		c, err := dialOurs(addr)
+		if err != nil {
+			return nil, err
+		}
+		return structCaster{c.(*oursClient), NewOrder(1)}, nil
+	}
+	return s
+}
+
+type structCaster struct {
+	*oursClient
+	order Order
+}
+
+func (c structCaster) Cast(body []byte) error {
+	c.order.Body = body
+	return genserver.Cast(context.Background(), c.kernel, c.echo, "take order", c.order)
 }
 
 func (c *oursClient) Flush() error { return nil }

@@ -20,15 +20,17 @@ type goal struct {
 
 // The goals for speed.
 var (
-	latencyGoal   = goal{times: 1.1, counts: encrypted, variants: map[string]float64{system.Inline: 1.4}}
-	calls64Goal   = goal{times: 2, counts: encrypted}
-	calls1024Goal = goal{times: 2.8, counts: encrypted}
-	structGoal    = goal{times: 1.6, counts: encrypted} // 1.3 times the first release, which reaches 1.2x
-	smallCastGoal = goal{times: 2.5, counts: rivals}
-	midCastGoal   = goal{times: 1, counts: rivals}
-	largeCastGoal = goal{times: 1.1, counts: drpcTLS, variants: map[string]float64{system.Borrowing: 1.5}}
-	localCallGoal = goal{times: 1.7, counts: none, variants: map[string]float64{system.ResolvedHandle: 1.7, system.Inline: 1}}
-	localCastGoal = goal{counts: within, variants: map[string]float64{system.ResolvedHandle: 1.2}}
+	latencyGoal    = goal{times: 1.1, counts: encrypted, variants: map[string]float64{system.Inline: 1.4}}
+	calls64Goal    = goal{times: 2, counts: encrypted}
+	calls1024Goal  = goal{times: 2.8, counts: encrypted}
+	structGoal     = goal{times: 1.6, counts: encrypted} // 1.3 times the first release, which reaches 1.2x
+	smallCastGoal  = goal{times: 2.5, counts: rivals}
+	midCastGoal    = goal{times: 1, counts: rivals}
+	structCastGoal = goal{times: 0.95, counts: rivals}
+	largeHeapGoal  = goal{times: 1, counts: drpcTLS}
+	largeCastGoal  = goal{times: 1.15, counts: drpcTLS, variants: map[string]float64{system.Borrowing: 1.5}}
+	localCallGoal  = goal{times: 1.7, counts: none, variants: map[string]float64{system.ResolvedHandle: 1.7, system.Inline: 1}}
+	localCastGoal  = goal{counts: within, variants: map[string]float64{system.ResolvedHandle: 1.2}}
 )
 
 // floorTimes limits the median latency of a call, relative to the lower bound.

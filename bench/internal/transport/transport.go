@@ -54,7 +54,7 @@ func (b *bench) works(env report.Env) []report.Work {
 		b.rate(64, calls64Goal), b.rate(1024, calls1024Goal), b.structRate(),
 		b.oneWay("64 B", 64, smallCastGoal), b.oneWay("1 KiB", 1<<10, midCastGoal),
 		b.beside(), b.flood(), b.idle(),
-		b.oneWay("64 KiB", 64<<10, largeCastGoal),
+		b.oneWay("64 KiB", largeCast, largeCastGoal), b.largeStructs(), b.largeHeap(),
 	}
 }
 
