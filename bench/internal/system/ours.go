@@ -210,17 +210,22 @@ func localOurs(opt optIns) (*oursLocal, error) {
 	l := &oursLocal{k, newTally()}
 	_, err = genserver.Start(k, oursEcho, func(_ context.Context, s *genserver.Server) error {
 		s.SetInline(opt.inline)
-		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req *localCall) (*localCall, error) { return req, nil })
-		genserver.Handle(s, "take", func(context.Context, genserver.From, *localCast) (struct{}, error) {
-			l.tally.take()
-			return struct{}{}, nil
-		})
+		handleLocal(s, l.tally)
 		return nil
 	})
 	if err != nil {
 		return nil, errors.Join(err, k.Close())
 	}
 	return l, nil
+}
+
+// handleLocal registers the handlers of a server within the process.
+func handleLocal(s *genserver.Server, t *tally) {
+	genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req *localCall) (*localCall, error) { return req, nil })
+	genserver.Handle(s, "take", func(context.Context, genserver.From, *localCast) (struct{}, error) {
+		t.take()
+		return struct{}{}, nil
+	})
 }
 
 func (l *oursLocal) Calls(n int) error {

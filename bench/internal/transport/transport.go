@@ -50,6 +50,7 @@ func (b *bench) works(env report.Env) []report.Work {
 	return []report.Work{
 		b.connections(25), // first, because later works leave free stacks that it would reuse
 		b.local(),
+		b.localByKey().In(keysTable), b.remoteByKey().In(keysTable),
 		b.latency(),
 		b.rate(64, calls64Goal), b.rate(1024, calls1024Goal), b.structRate(),
 		b.oneWay("64 B", 64, smallCastGoal), b.oneWay("1 KiB", 1<<10, midCastGoal),
