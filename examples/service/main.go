@@ -88,6 +88,12 @@ func run(ctx context.Context, config service.Config) error {
 		mux.Handle("POST /visits/{key}", otelhttp.NewHandler(forwardVisit(node), "visit"))
 		return mux
 	}
+	config.OnReady = func(node *membership.Cluster) {
+		// Run drains the pool before it stops the server.
+		if err := node.Pool("visits").Register(ctx); err != nil {
+			slog.Error("this node takes no keys", "err", err)
+		}
+	}
 	err = service.Run(ctx, config)
 
 	flushCtx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

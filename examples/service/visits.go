@@ -17,8 +17,8 @@ type count struct {
 	Visits int    `json:"visits"`
 }
 
-// forwardVisit returns the HTTP handler, which calls the key's owner. If the owner cannot
-// be reached, the key's next replica counts the visit instead.
+// forwardVisit returns the HTTP handler, which calls the key's owner in the pool. The keys of
+// a node that stops or dies go to the others.
 func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		key := r.PathValue("key")
@@ -26,8 +26,8 @@ func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 			http.Error(w, "invalid key: want at most 255 bytes of UTF-8", http.StatusBadRequest)
 			return
 		}
-		call := membership.KeyCall{Key: key, Server: "visits", Event: "visit", Value: key, Copies: 2}
-		reply, err := membership.CallKey[count](r.Context(), node, call)
+		call := membership.KeyCall{Key: key, Server: "visits", Event: "visit", Value: key}
+		reply, err := membership.CallPool[count](r.Context(), node.Pool("visits"), call)
 		if err != nil {
 			slog.Warn("visit failed", "key", key, "err", err)
 			http.Error(w, "the key's owner did not reply", http.StatusBadGateway)

@@ -264,6 +264,23 @@ func TestPageWithoutScript(t *testing.T) {
 	}
 }
 
+func TestPageAndStateShowPools(t *testing.T) {
+	c := cluster(t, "a")[0]
+	for _, name := range []string{"web", "<b>"} {
+		if err := c.Pool(name).Register(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, url := serve(t, c, "")
+	if _, body, _ := get(t, url+"/ui"); !strings.Contains(body, "<td>&lt;b&gt;, web</td>") {
+		t.Errorf("the page lacks the pools:\n%s", body)
+	}
+	got := decode[struct{ Members []struct{ Pools []string } }](t, url+"/api/v1/state").Members[0].Pools
+	if strings.Join(got, " ") != "<b> web" {
+		t.Errorf("the state has the pools %q", got)
+	}
+}
+
 func TestPageWithoutScriptListsAbsentMembersFirst(t *testing.T) {
 	c := cluster(t, "a")[0]
 	if err := c.Insert(t.Context(), membership.Node{ID: "z", Addr: "127.0.0.1:1"}); err != nil {

@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -23,6 +24,11 @@ func main() {
 		"counter": counter(config.Node.ID),
 	}
 	config.Handler = routes
+	config.OnReady = func(node *membership.Cluster) {
+		if err := node.Pool("counters").Register(ctx); err != nil {
+			log.Fatal(err)
+		}
+	}
 	if err := service.Run(ctx, config); err != nil {
 		log.Fatal(err)
 	}

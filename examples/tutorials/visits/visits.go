@@ -24,6 +24,7 @@ func counter(id string) func(context.Context, *genserver.Server) error {
 
 // routes returns the HTTP API of a node.
 func routes(node *membership.Cluster) http.Handler {
+	pool := node.Pool("counters")
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) {
 		for _, m := range node.Members() {
@@ -31,16 +32,15 @@ func routes(node *membership.Cluster) http.Handler {
 		}
 	})
 	mux.HandleFunc("GET /owners/{key}", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(w, node.Owners(r.PathValue("key"), 2))
+		fmt.Fprintln(w, pool.Ring().AppendOwners(nil, r.PathValue("key"), 2))
 	})
 	mux.HandleFunc("POST /visits/{key}", func(w http.ResponseWriter, r *http.Request) {
 		key := r.PathValue("key")
-		reply, err := membership.CallKey[string](r.Context(), node, membership.KeyCall{
+		reply, err := membership.CallPool[string](r.Context(), pool, membership.KeyCall{
 			Key:    key, // selects the node
 			Server: "counter",
 			Event:  "visit",
 			Value:  key, // the handler's argument
-			Copies: 2,   // if the owner is unreachable, try the next node
 		})
 		if err != nil {
 			log.Printf("visit failed: %q", err) // not for the client: it can name internal addresses

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -32,6 +33,7 @@ type memberStatus struct {
 	Linked      bool              `json:"linked"`                  // it has a link to the connected node
 	Via         string            `json:"via,omitempty"`           // the member that relays that link
 	Unreachable bool              `json:"unreachable,omitempty"`   // it is alive, but the connected node cannot reach it
+	Pools       []string          `json:"pools,omitempty"`         // those in which it serves
 	drainStatus
 }
 
@@ -59,7 +61,8 @@ func NewStatusCommand(e *app.Env) *cobra.Command {
 have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
 node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay if the
 direct path to a member is broken. STATE also shows whether a member's entities are draining or
-drained. To compare the views of all members, use check.`,
+drained. POOLS lists the pools of each live member, if any has one.
+To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,7 +113,7 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	shares := v.Shares()
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
-		row.drainStatus = drains[m.ID]
+		row.drainStatus, row.Pools = drains[m.ID], poolsOf(m)
 		if i := slices.IndexFunc(links, func(l membership.Link) bool { return l.Node == m.ID }); i >= 0 {
 			row.Linked, row.Queued = links[i].Connected, links[i].Queued
 			row.Via, row.Unreachable = links[i].Via, links[i].Unreachable
@@ -119,6 +122,20 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 		s.Members = append(s.Members, row)
 	}
 	return s, s.missed(ctx, o)
+}
+
+// poolsOf returns the sorted pools of a member. One that is down or stopped is in none.
+func poolsOf(m membership.Member) (pools []string) {
+	if m.Status == membership.StatusDown || m.Status == membership.StatusStopped {
+		return nil
+	}
+	for key := range m.Meta {
+		if name, ok := strings.CutPrefix(key, membership.ReservedMetaPrefix+"pool/"); ok {
+			pools = append(pools, name)
+		}
+	}
+	slices.Sort(pools)
+	return pools
 }
 
 // whyAlone explains why a node is standalone, based on the events of its current process.
@@ -172,6 +189,9 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 			rtt = fmt.Sprintf("%.1f ms", m.RoundTrip)
 		}
 		grid.Row(cli.Safe(m.ID), stateCell(e, m.State, m.drainStatus), fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), lastSeen(e, s.Node, m), cli.Line(m.Addr))
+	}
+	if slices.ContainsFunc(s.Members, func(m memberStatus) bool { return len(m.Pools) > 0 }) {
+		grid.Column("POOLS", func(row int) string { return cmp.Or(cli.Line(strings.Join(s.Members[row].Pools, ", ")), "-") })
 	}
 	_, err := s.AddLayout(grid).WriteTo(w)
 	return err
