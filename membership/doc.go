@@ -12,21 +12,24 @@
 //	_, err = genserver.Start(node.Kernel(), "greeter", initGreeter)
 //	err = node.WaitConverged(ctx) // until it has joined, the node owns every key
 //
+//	pool := node.Pool("greeters")
+//	err = pool.Register(ctx) // take a share of the pool's keys
+//
 //	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
-//	reply, err := membership.CallKey[string](ctx, node, call)
+//	reply, err := membership.CallPool[string](ctx, pool, call)
+//	err = pool.Cast(ctx, call) // one-way
 //
-// To send a one-way message to the owner of a key, address its server as "name@node":
-//
-//	err = node.CheckRouting() // fails if the result of Owner must not be used
-//	err = genserver.Cast(ctx, node.Kernel(), "greeter@"+node.Owner("user:42"), "hello", "Ada")
+//	err = pool.Drain(ctx) // before the server stops
 //
 // Package [genserver] shows how to write a server. To keep a durable state for each key, start
 // with [github.com/clusterluck/clusterluck/membership/entity] instead.
 //
 // [Start] runs a node. The node joins a cluster through the seed addresses in
-// Config.Join, or when you call [Cluster.Meet]. [Cluster.Owner] returns the member that
-// owns a key, and [CallKey] calls a server on that member, with failover. Nodes
-// communicate through package transport, which authenticates and encrypts every
+// Config.Join, or when you call [Cluster.Meet]. A [Pool] divides keys among the members that
+// are ready. For keys with a fixed home, [Cluster.Owner] returns the owner even if it is down,
+// and [CallKey] calls that member; it fails over only if you set KeyCall.Copies.
+//
+// Nodes communicate through package transport, which authenticates and encrypts every
 // connection with a shared secret, the cookie. To run your own servers over the same
 // connections, use [Cluster.Kernel].
 //
@@ -40,7 +43,8 @@
 // eventually consistent CRDT: members that have received the same changes assign every
 // key to the same owner. Changes made on both sides of a partition are merged when it
 // heals. If two concurrent changes affect the same node, every member picks the same
-// winner (see [Policy]) and emits a [Conflict] event. A removed node is notified when it
+// winner (see [Policy]), and those that hold both emit a [Conflict] event.
+// A removed node is notified when it
 // next contacts a member, and its changes are ignored until it is added again by
 // [Cluster.Meet] or [Cluster.Insert]. The ring remembers the IDs of former members,
 // except as Config.ForgetAfter allows.

@@ -58,11 +58,12 @@ const (
 	// A node emits it about itself only when it starts or stops hosting a kind of entity,
 	// or joins or leaves a [Pool].
 	Changed EventKind = "changed"
-	// Foreign reports that Node is listed in this ring but belongs to another
-	// cluster. Merge the two with [Cluster.Meet], or remove the node. It also reports a node
-	// whose release is too old for a ring that has forgotten IDs (see Config.ForgetAfter),
-	// one on the other side of a partition in which both sides have evicted, and a member of
-	// a cluster that evicted or removed this node, if this node has since formed a separate one.
+	// Foreign reports that Node is in another cluster. Why gives one of these causes:
+	//   - This ring lists Node too. Merge the two with [Cluster.Meet], or remove Node.
+	//   - Both sides of a partition have evicted each other. Merge them with Meet.
+	//   - The cluster of Node has evicted or removed this node, which now leaves the separate
+	//     ring that it has formed. Call Meet to add it again.
+	//   - Node runs a version before 1.0 that lacks Config.ForgetAfter. Upgrade it.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
 	// IDs of former members count until they are forgotten; see Config.ForgetAfter. While

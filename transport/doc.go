@@ -35,13 +35,16 @@
 //   - Ordering. Requests from one goroutine to one server arrive in the order in
 //     which they were sent. Urgent requests may overtake normal ones, but stay in
 //     order among themselves.
-//   - No silent loss. Casts to a disconnected node wait in a bounded queue. Casts
+//   - Reported loss. Casts to a disconnected node wait in a bounded queue. Casts
 //     that are dropped, or that may have been lost with a connection, are counted
 //     in [Stats], logged, and reported per server to Config.OnEvent. A burst does
 //     not overflow the queue of a reachable node, and [Kernel.Close] sends it.
+//     A crash is the exception. A node acknowledges a cast when it has queued it. If
+//     the node then crashes, its queued casts are lost, and the sender sees only
+//     [LinkDown]. Use a call to learn that a request was handled.
 //   - Isolation. Casts that wait for a full service delay other casts to its node,
-//     but not the calls to other services. A waiting cast that is larger than
-//     Config.Window also delays the calls whose bodies exceed 256 KiB.
+//     but not the calls to other services. A single waiting cast that exceeds
+//     Config.Window also delays large calls; raise that if you send such casts.
 //   - Backpressure. Queues, flow-control windows, streams, bodies and names all
 //     have limits. At a limit the sender blocks, or gets an error or an event.
 //

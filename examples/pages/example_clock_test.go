@@ -2,6 +2,7 @@ package pages_test
 
 import (
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/clusterluck/clusterluck/vectorclock"
@@ -9,19 +10,11 @@ import (
 
 // This example, shown in README.md, compares two versions of a value.
 func Example_clock() {
-	var mine, theirs vectorclock.Clock // the versions of one value on two replicas
-	// Check the error unless the actor is a constant: an empty actor is rejected, and the write goes unrecorded.
-	mine.Increment("replica-1", time.Now().UnixMicro())
-	theirs = mine.Clone() // replica 2 receives the value, then updates it
-	theirs.Increment("replica-2", time.Now().UnixMicro())
-
-	switch mine.Compare(&theirs) {
-	case vectorclock.Before:
-		fmt.Println("take theirs: it supersedes mine")
-	case vectorclock.After, vectorclock.Equal:
-		fmt.Println("keep mine")
-	case vectorclock.Concurrent:
-		fmt.Println("conflict: keep both, or merge them")
+	var mine vectorclock.Clock // the version of a value on one replica
+	theirs := mine.Clone()     // another replica receives the value, then updates it
+	if _, err := theirs.Increment("replica-2", time.Now().UnixMicro()); err != nil {
+		log.Fatal(err)
 	}
-	// Output: take theirs: it supersedes mine
+	fmt.Println(mine.Compare(&theirs)) // before; after a write on both sides, concurrent
+	// Output: before
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // This example, shown in README.md, forms a cluster and calls a server on a key's owner.
-func Example_callKey() {
+func Example_callPool() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
@@ -45,8 +45,13 @@ func Example_callKey() {
 		log.Fatal(err)
 	}
 
+	node := ams
+	pool := node.Pool("greeters") // node is from membership.Start, and runs the server "greeter"
+	if err := pool.Register(ctx); err != nil {
+		log.Fatal(err)
+	}
 	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
-	reply, err := membership.CallKey[string](ctx, fra, call) // runs on the owner of user:42
-	fmt.Println(reply, err)                                  // ams-1 greets Ada <nil>
+	reply, err := membership.CallPool[string](ctx, pool, call) // runs on the owner of user:42
+	fmt.Println(reply, err)
 	// Output: ams-1 greets Ada <nil>
 }

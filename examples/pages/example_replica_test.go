@@ -15,7 +15,7 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// This example, shown in README.md, keeps a counter at its key's owner.
+// This example keeps a counter at its key's owner.
 func Example_counter() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "counter")

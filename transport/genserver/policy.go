@@ -35,8 +35,8 @@ type Mailbox struct {
 
 // A Policy determines what happens to a message that arrives at a full mailbox. Every
 // rejected or dropped message is counted in [Stats], and reported to the
-// [Server.Observe] callback and to the sending node's kernel. If the message is a call,
-// the caller receives an error.
+// [Server.Observe] callback and, unless its link has ended, to the sending node's kernel.
+// If the message is a call, the caller receives an error.
 type Policy uint8
 
 const (
