@@ -99,8 +99,3 @@ func (n seekingNode) Filter(ctx context.Context) (replica.SeedFilter, bool) {
 }
 
 func (n seekingNode) Record(id string) (*liveness.Rec, bool) { return n.view.Load().recs.Get(id) }
-
-func (n seekingNode) Standing() (alone, staysOut bool) {
-	v := n.view.Load()
-	return v.alone, v.staysOut
-}

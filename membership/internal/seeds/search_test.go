@@ -29,7 +29,7 @@ type node struct {
 func (n *node) Addr() string                                      { return "self:1" }
 func (n *node) Filter(context.Context) (replica.SeedFilter, bool) { return replica.SeedFilter{}, true }
 func (n *node) Record(string) (*liveness.Rec, bool)               { return nil, false }
-func (n *node) Standing() (alone, staysOut bool)                  { return true, false }
+func (n *node) Alone() bool                                       { return true }
 
 func (n *node) Rejoin(ctx context.Context, _ string, _ bool) (string, error) {
 	n.count(1)
