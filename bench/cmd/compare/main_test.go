@@ -149,7 +149,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"transport: calls with a seven-field struct: ours/alternative >= 1.6x",
 		"transport: one way, 64 B: ours/alternative >= 2.5x",
 		"transport: one way, 1 KiB: ours/alternative >= 1x",
-		"transport: one way, 64 KiB: ours/alternative >= 1.1x; borrowing handler, ours/alternative >= 1.5x;",
+		"transport: one way, 64 KiB: ours/alternative >= 1.15x; borrowing handler, ours/alternative >= 1.5x;",
 		"transport: call during a 64 MiB transfer: p99: ours/idle <= 6x; throughput: ours/alternative >= 1x; slowest round: ours >= 450 MB/s\n",
 		"transport: memory per idle connection, both ends: ours <= 25 kB\n",
 		"durable.memory: memory mode: ours/Update <= 1.45x\n",
