@@ -287,6 +287,11 @@ func (p *flowProgram) checkServed() {
 func (p *flowProgram) checkAtRest() {
 	p.t.Helper()
 	elapse(oneOf(p.rand, 5*time.Second, 15*time.Second)) // before or after a grown window shrinks
+
+	// The ends disagree while a RELEASE is in flight. The kernels send those when they tick, which is
+	// shortly after each full second, so check between two ticks.
+	elapse(time.Until(time.Now().Truncate(time.Second).Add(1400 * time.Millisecond)))
+
 	for _, e := range slices.Concat(p.seen("b", transport.LinkDown), p.seen("a", transport.LinkDown)) {
 		p.t.Fatalf("a healthy link ended: %v", e.Err)
 	}
