@@ -29,14 +29,11 @@ const roomLines = `[...document.querySelectorAll('li')].map(li => li.textContent
 
 // Two browsers on different replicas keep posting while each replica is replaced, and then killed.
 func TestBrowserRoomsShowEveryLineOnceAndInOrder(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "rooms")
-	if out, err := exec.Command("go", "build", "-C", "../../examples/rooms", "-buildvcs=false", "-ldflags=-s -w", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	program := buildExample(t, "rooms")
 	for _, network := range []bool{true, false} {
 		t.Run(fmt.Sprint("network=", network), func(t *testing.T) {
 			dir := t.TempDir()
-			start := func() *roomReplica { return startRoomReplica(t, program, dir, network) }
+			start := func() *exampleReplica { return startExample(t, program, dir, network) }
 			users := []*roomUser{newRoomUser(t, "a", start()), newRoomUser(t, "b", start())}
 			converse := func(step string) {
 				t.Helper()
@@ -116,30 +113,39 @@ func checkRoom(t *testing.T, users []*roomUser) {
 	latest.readable("room")
 }
 
-// A roomReplica is a process of examples/rooms.
-type roomReplica struct {
+// buildExample returns the path of an example's program.
+func buildExample(t *testing.T, name string) string {
+	program := filepath.Join(t.TempDir(), name)
+	if out, err := exec.Command("go", "build", "-C", "../../examples/"+name, "-buildvcs=false", "-ldflags=-s -w", "-o", program, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return program
+}
+
+// An exampleReplica is a process of such a program.
+type exampleReplica struct {
 	*proc.Process
 	url *url.URL
 }
 
-func startRoomReplica(t *testing.T, program, dir string, network bool) *roomReplica {
+func startExample(t *testing.T, program, dir string, network bool) *exampleReplica {
 	cmd := exec.Command(program, "-http", "127.0.0.1:0")
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CLUSTERLUCK_PORT=0", fmt.Sprint("CLUSTERLUCK_NO_NETWORK=", !network))
 	p := proc.New(t, cmd)
-	return &roomReplica{p, &url.URL{Scheme: "http", Host: p.Match(t, `serving .*http=(\S+) `)[1]}}
+	return &exampleReplica{p, &url.URL{Scheme: "http", Host: p.Match(t, `serving .*http=(\S+) `)[1]}}
 }
 
 // A roomUser is a browser that keeps posting lines, through a load balancer of its own.
 type roomUser struct {
 	*tab
 	name, page string
-	replica    atomic.Pointer[roomReplica] // gets the new requests
-	loseReply  atomic.Bool                 // makes the next committed post fail
-	refused    atomic.Bool                 // a stream got the status 502
+	replica    atomic.Pointer[exampleReplica] // gets the new requests
+	loseReply  atomic.Bool                    // makes the next committed post fail
+	refused    atomic.Bool                    // a stream got the status 502
 }
 
-func newRoomUser(t *testing.T, name string, replica *roomReplica) *roomUser {
+func newRoomUser(t *testing.T, name string, replica *exampleReplica) *roomUser {
 	u := &roomUser{name: name}
 	u.replica.Store(replica)
 	balancer := httptest.NewServer(&httputil.ReverseProxy{

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/http"
@@ -34,12 +33,14 @@ func TestNginxConfigurationOfTheManual(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			n := startServe(t, append(tt.flags, "--id", "a", "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookieFile(t))...)
 			upstream, _, _ := strings.Cut(n.page, "/ui")
-			client := nginx(t, strings.Replace(block[1], "http://127.0.0.1:7080", upstream, 1))
+			// HTTP/1.1 is the default from nginx 1.29.7 on. The node cannot recognize such a proxy.
+			proxy := startNginx(t, "proxy_http_version 1.1;"+strings.Replace(block[1], "http://127.0.0.1:7080", upstream, 1))
 			for _, path := range []string{"ui", "metrics", "api/v1/state", "api/v1/events"} {
 				for authorization, want := range map[string]int{"": tt.without, "Bearer " + pageToken: tt.with} {
-					r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/cluster/"+path, nil)
+					r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, proxy+"/cluster/"+path, nil)
+					r.Host = "localhost"
 					r.Header.Set("Authorization", authorization)
-					w, err := client.Do(r)
+					w, err := http.DefaultClient.Do(r)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -52,9 +53,8 @@ func TestNginxConfigurationOfTheManual(t *testing.T) {
 	}
 }
 
-// nginx starts nginx with one location block, and returns a client that connects to it. Every
-// version is made to use HTTP/1.1, the default from 1.29.7 on, which the node cannot recognize.
-func nginx(t *testing.T, location string) *http.Client {
+// startNginx starts nginx with the directives of one server, and returns its URL.
+func startNginx(t *testing.T, directives string) string {
 	t.Helper()
 	path, err := exec.LookPath("nginx")
 	if err != nil {
@@ -78,9 +78,9 @@ func nginx(t *testing.T, location string) *http.Client {
 	}
 	dir := t.TempDir()
 	config := fmt.Sprintf(`user root %s; daemon off; pid pid; events {}
-http { access_log off; proxy_http_version 1.1;
+http { access_log off;
   client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
-  server { listen %s; %s } }`, group.Name, l.Addr(), location)
+  server { listen %s; %s } }`, group.Name, l.Addr(), directives)
 	if err := os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,5 @@ http { access_log off; proxy_http_version 1.1;
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
-	return &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
-	}}}
+	return "http://" + l.Addr().String()
 }
