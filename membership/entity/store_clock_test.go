@@ -134,3 +134,18 @@ func (t offsetTable) shifted(rows []store.Row) []store.Row {
 	}
 	return rows
 }
+
+func TestSetbackOfTheStoresClockIsLogged(t *testing.T) {
+	withLinks(t, adapterPath, methodModel, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		s := &steppingStore{Memory: f.store}
+		f.kind.Store = s
+		f.start(f.Add("n1"))
+
+		s.ahead.Store(int64(time.Hour))
+		elapse(5 * time.Second)
+		f.wantLines(0, "set back")
+		s.ahead.Store(0)
+		elapse(5 * time.Second)
+		f.wantLines(1, "WARN", "set back", "step=1h0m0s")
+	})
+}

@@ -19,7 +19,12 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 	s := &q.search
 	if s.delayed == nil {
 		step := q.config.Client.TakeSetback()
-		if step == (store.Setback{}) || !q.HasLeases() {
+		if step == (store.Setback{}) {
+			return false, nil
+		}
+		q.config.Log.Warn("the clock of the entity store was set back; pending messages and retries can be late by that time",
+			"step", step.Size.Round(time.Second))
+		if !q.HasLeases() {
 			return false, nil
 		}
 		s.delayed = &Pager{Query: store.QueueQuery{
