@@ -21,9 +21,10 @@ import (
 // These tests check that the handlers for which a drain waits can still call other entities.
 
 var (
-	fillOrder = entity.Method[time.Duration, int]{Kind: "order", Name: "fill"} // works, and then reads both kinds
-	readOrder = entity.View[struct{}, int]{Kind: "order", Name: "read"}
-	readPrice = entity.View[struct{}, int]{Kind: "price", Name: "read"}
+	fillOrder  = entity.Method[time.Duration, int]{Kind: "order", Name: "fill"} // works, and then reads both kinds
+	readOrder  = entity.View[struct{}, int]{Kind: "order", Name: "read"}
+	quoteOrder = entity.View[struct{}, int]{Kind: "order", Name: "quote"} // reads a price
+	readPrice  = entity.View[struct{}, int]{Kind: "price", Name: "read"}
 )
 
 // shopOrders is the number of keys that run a job when the drains begin.
@@ -37,12 +38,16 @@ type shop struct {
 	prices mode
 	hosts  map[string]*entity.Host // by names such as "n1/order"
 	runs   atomic.Int64            // of fillOrder
+
+	finished  atomic.Int64 // the runs that have read their price
+	readPrice atomic.Pointer[func(context.Context) error]
 }
 
 // withShop runs test on the nodes n1 to n3 with the named hosts.
 func withShop(t *testing.T, prices mode, hosts []string, test func(*testing.T, *shop)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shop{Cluster: clustertest.Config{}.New(t, 3), t: t, store: storetest.NewMemory(), prices: prices, hosts: make(map[string]*entity.Host)}
+		s.readPrice.Store(new(viewPrice))
 		s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond})
 		for _, name := range hosts {
 			s.start(name)
@@ -57,8 +62,9 @@ func (s *shop) start(name string) {
 	read := func(_ context.Context, n *int, _ struct{}) (int, error) { return *n, nil }
 	k := entity.Kind[int]{Name: kind, Store: s.store}
 	if kind == fillOrder.Kind {
+		quote := func(ctx context.Context, _ *int, _ struct{}) (int, error) { return 0, viewPrice(ctx) }
 		k.MaxAttempts = 1
-		k.Handlers = []entity.Handler[int]{entity.HandleView(readOrder, read), entity.Handle(fillOrder, s.fill)}
+		k.Handlers = []entity.Handler[int]{entity.HandleView(readOrder, read), entity.HandleView(quoteOrder, quote), entity.Handle(fillOrder, s.fill)}
 	} else {
 		k.Handlers = []entity.Handler[int]{entity.HandleView(readPrice, read)}
 		if s.prices == memoryMode {
@@ -75,7 +81,10 @@ func (s *shop) fill(ctx context.Context, tx *entity.Tx[int], work time.Duration)
 		return 0, err
 	}
 	_, orderErr := readOrder.Call(ctx, tx.Node(), "before "+tx.Key(), struct{}{})
-	_, priceErr := readPrice.Call(ctx, tx.Node(), tx.Key(), struct{}{})
+	priceErr := (*s.readPrice.Load())(ctx)
+	if priceErr == nil {
+		s.finished.Add(1)
+	}
 	return *tx.State, errors.Join(orderErr, priceErr)
 }
 

@@ -62,7 +62,8 @@ func (a *Activation) cancelKill() {
 // killCause returns the reason that the present work may not delay a move any longer, or nil if it may.
 // A handler under the kind's time limit was promised that time, and would only run again. It keeps the
 // time, and keys.StuckAfter for its commit, unless an operator waits, the node must stop serving, or a
-// drain is about to run out of time, which would cost the key's state.
+// drain is about to run out of time, which would cost the key's state. A drain also does not wait
+// for a kind that has lost its last host.
 func (a *Activation) killCause() error {
 	a.mu.Lock()
 	w, preempted := a.work, a.preempted
@@ -71,6 +72,7 @@ func (a *Activation) killCause() error {
 	a.mu.Unlock()
 
 	epoch, _ := a.pool.config.Table.Current()
+	miss := w.hostWait.Current(time.Now())
 	switch {
 	case preempted:
 		return interrupted("an operator is changing the key")
@@ -78,6 +80,8 @@ func (a *Activation) killCause() error {
 		return interrupted("the node is out of its cluster, or below Config.MinMembers")
 	case a.pool.DrainHurried():
 		return interrupted("the host's drain is about to reach its deadline")
+	case miss.Lasted >= hostPatience && a.pool.config.Draining():
+		return interruptedBy(miss)
 	case inGrace:
 		return nil
 	case !w.limited:

@@ -74,7 +74,7 @@ type Effects struct {
 }
 
 // A BadRequest is the error of a [Func] that could not decode its request or has refused it, and so ran
-// no user code.
+// no user code. It also discards the run of a view.
 type BadRequest struct{ Err error }
 
 func (e BadRequest) Error() string { return e.Err.Error() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -21,14 +22,18 @@ func (e timeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // executeWithin is like execute, with a time limit that starts now.
 func (a *Activation) executeWithin(ctx context.Context, limit time.Duration, h *Handler, fn Func) error {
-	limited, cancel := context.WithTimeoutCause(ctx, limit, timeoutError(limit))
+	wait := new(flow.HostWait)
+	limited, cancel := context.WithTimeoutCause(flow.WithHostWait(ctx, wait), limit, timeoutError(limit))
 	defer cancel()
-	a.setCaller(limited)
-	defer a.setCaller(ctx) // for the commit, since cancel ends limited
+	a.setCaller(limited, wait)
+	defer a.setCaller(ctx, nil) // for the commit, since cancel ends limited
 
 	failure := a.execute(limited, h, fn)
 	if failure == nil {
 		return nil
+	}
+	if excuse := a.excuse(failure, wait); excuse != nil {
+		return excuse
 	}
 	exceeded, ok := context.Cause(limited).(timeoutError)
 	if !ok {
@@ -39,10 +44,12 @@ func (a *Activation) executeWithin(ctx context.Context, limit time.Duration, h *
 }
 
 // setCaller replaces the context that decides whether the running work, which has a time limit, is awaited.
-func (a *Activation) setCaller(ctx context.Context) {
+// Wait is nil once the handler has returned.
+func (a *Activation) setCaller(ctx context.Context, wait *flow.HostWait) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.work.caller, a.work.limited = ctx, true
+	a.work.hostWait = wait
 }
 
 // withLimit adds the limit to the error of a handler that has exceeded it, unless that has it already.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -16,6 +17,7 @@ func (r *Router) AskOwner(ctx context.Context, key string, ask func(context.Cont
 	}
 	owner, hosted := r.Placement().HostOf(key)
 	if !hosted {
+		flow.MissHost(ctx, r.kind)
 		return true, protocol.ErrNoHost
 	}
 	ctx, stop := r.whileOwner(ctx, key, owner.ID, abandonAfter, 0)
