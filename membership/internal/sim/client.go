@@ -112,6 +112,10 @@ func (r *Run) checkServed(h *world.Host, m message.Message) {
 	switch m := m.(type) {
 	case *message.Hello, *message.Branches, *message.Items:
 		return
+	case *message.Reject:
+		if m.Referral != "" && r.views[h.Index].node.StaysOut() {
+			return
+		}
 	case *message.Probe:
 		if _, ack := m.Body.(*liveness.Ack); ack {
 			return
