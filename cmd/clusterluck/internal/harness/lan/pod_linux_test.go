@@ -4,6 +4,7 @@ package lan_test
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type podSpec struct {
 	Client           bool
 	Load             bool // it sends requests once it has joined
 	Leave            bool // it leaves the ring before it closes
+	Pool             bool // it serves and sends through a pool, and also casts
 }
 
 // A tally counts requests by their outcome. A process prints its own when it exits.
@@ -82,23 +84,42 @@ func runPod(spec podSpec) error {
 	}
 	go printMembers(node)
 	outcomes := &tally{counts: make(map[string]int)}
+	if spec.Pool {
+		<-time.After(200 * time.Millisecond) // the node joins before its server exists
+	}
 	server, err := genserver.Start(node.Kernel(), "worker", func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, n int) (int, error) { return n, nil })
+		genserver.Handle(s, "count", func(_ context.Context, _ genserver.From, id string) (struct{}, error) {
+			outcomes.add(handledPrefix + id)
+			return struct{}{}, nil
+		})
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 
+	registers := spec.Pool && !spec.Client
 	if spec.Load && node.WaitConverged(running) == nil {
+		if registers {
+			err = node.Pool("workers").Register(ctx)
+		}
+		send := request
+		if spec.Pool {
+			send = requestPool
+		}
 		fmt.Println("ready")
-		sendLoad(running, node, outcomes)
+		sendLoad(running, func(n int) { send(node, n, outcomes) })
 	}
 	fmt.Println("idle")
 	io.Copy(io.Discard, os.Stdin)
 
+	if registers {
+		err = errors.Join(err, node.Pool("workers").Drain(ctx))
+	}
 	if spec.Leave {
-		_, err = node.Leave(ctx)
+		_, leaveErr := node.Leave(ctx)
+		err = errors.Join(err, leaveErr)
 	}
 	err = errors.Join(err, server.Stop(ctx), node.Close())
 	text, _ := json.Marshal(outcomes.counts)
@@ -130,12 +151,12 @@ func printMembers(node *membership.Cluster) {
 }
 
 // sendLoad begins a request every 20 ms until running ends, and then waits for those in flight.
-func sendLoad(running context.Context, node *membership.Cluster, outcomes *tally) {
+func sendLoad(running context.Context, send func(n int)) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	tick := time.Tick(20 * time.Millisecond)
 	for n := 0; running.Err() == nil; n++ {
-		requests.Go(func() { request(node, n, outcomes) })
+		requests.Go(func() { send(n) })
 		<-tick
 	}
 }
@@ -149,5 +170,23 @@ func request(node *membership.Cluster, n int, outcomes *tally) {
 	if reply, err := membership.CallKey[int](ctx, node, call); err != nil || reply != n {
 		outcomes.add("failed")
 		node.Logger().Error("call failed", "sent", n, "reply", reply, "err", err)
+	}
+}
+
+// handledPrefix, followed by the ID of a cast, is the outcome that counts the runs of its handler.
+const handledPrefix = "handled "
+
+// requestPool is like request, but sends one call and one cast to the pool.
+func requestPool(node *membership.Cluster, n int, outcomes *tally) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	pool, id := node.Pool("workers"), rand.Text()
+	outcomes.add("casts")
+	castErr := pool.Cast(ctx, membership.KeyCall{Key: id, Server: "worker", Event: "count", Value: id})
+	outcomes.add("calls")
+	reply, callErr := membership.CallPool[int](ctx, pool, membership.KeyCall{Key: strconv.Itoa(n), Server: "worker", Event: "echo", Value: n})
+	if err := errors.Join(castErr, callErr); err != nil || reply != n {
+		outcomes.add("failed")
+		node.Logger().Error("request failed", "sent", n, "reply", reply, "err", err)
 	}
 }

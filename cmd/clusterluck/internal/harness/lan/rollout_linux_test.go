@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,21 +28,35 @@ type restart struct {
 	leave   bool
 }
 
-// Five members and a client send steady requests through ten rolling restarts.
 func TestRolloutsFailNoCall(t *testing.T) {
-	restarts := map[string]restart{
+	testRollouts(t, false, map[string]restart{
 		"new address, Close": {newAddr: true},
 		"new ID, Leave":      {newAddr: true, newID: true, leave: true},
-	}
+	})
+}
+
+func TestRolloutsOfAPoolLoseNothing(t *testing.T) {
+	testRollouts(t, true, map[string]restart{
+		"same address, Close": {},
+		"same address, Leave": {leave: true},
+		"new address, Close":  {newAddr: true},
+		"new address, Leave":  {newAddr: true, leave: true},
+		"new ID, Close":       {newAddr: true, newID: true},
+		"new ID, Leave":       {newAddr: true, newID: true, leave: true},
+	})
+}
+
+// testRollouts lets five members and a client send steady requests through ten rolling restarts of each kind.
+func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 	for name, how := range restarts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := newDeployment(t)
 			for i := range 5 {
-				spec := podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Leave: how.leave}
+				spec := podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Pool: pool, Leave: how.leave}
 				d.members = append(d.members, d.start(d.newHost(), spec))
 			}
-			client := d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true})
+			client := d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: pool})
 			d.awaitOneRing()
 
 			// The longest pause outlasts a request, so waiting for the next process does not save it.
@@ -59,10 +74,7 @@ func TestRolloutsFailNoCall(t *testing.T) {
 			for _, p := range d.members {
 				d.stop(p)
 			}
-			t.Log(d.outcomes)
-			if d.outcomes["calls"] == 0 || d.outcomes["failed"] > 0 {
-				t.Errorf("%d of %d calls failed", d.outcomes["failed"], d.outcomes["calls"])
-			}
+			d.checkOutcomes()
 		})
 	}
 }
@@ -117,6 +129,23 @@ func newDeployment(t *testing.T) *deployment {
 	}
 	d.net = network
 	return d
+}
+
+// checkOutcomes checks that no request has failed, and that each cast was handled once.
+func (d *deployment) checkOutcomes() {
+	once := 0
+	for outcome, runs := range d.outcomes {
+		if strings.HasPrefix(outcome, handledPrefix) && runs == 1 {
+			once++
+		}
+	}
+	calls, casts, failed := d.outcomes["calls"], d.outcomes["casts"], d.outcomes["failed"]
+	if calls == 0 || failed > 0 || once != casts {
+		d.Errorf("%d of %d requests failed, and %d of %d casts were handled once", failed, calls+casts, once, casts)
+	}
+	for _, name := range []string{"calls", "casts", "restarts"} {
+		d.Attr(name, strconv.Itoa(d.outcomes[name]))
+	}
 }
 
 func (d *deployment) must(err error) {
@@ -184,6 +213,7 @@ func (d *deployment) stop(p *pod) {
 func (d *deployment) replace(i int, how restart, pause time.Duration) {
 	old := d.members[i]
 	d.stop(old)
+	d.outcomes["restarts"]++
 	spec, host := old.spec, old.host
 	if how.newAddr {
 		d.net.Disturb(lan.Trouble{To: []string{host.Name}, Cut: true})
