@@ -91,6 +91,7 @@ func TestEmptyPoolWaitsAndWarnsOnce(t *testing.T) {
 				w.Errorf("got %v, want an undelivered timeout that wraps ErrNoServer", err)
 			}
 		}
+		elapse(time.Second) // the log has a queue
 		if n := web.warnings.count("pool=worker"); n != 1 {
 			w.Errorf("got %d warnings, want 1", n)
 		}
@@ -197,6 +198,49 @@ func TestDrainWaitsForCastsToManyServers(t *testing.T) {
 		}
 		if got := handled.Load(); got != 300 {
 			w.Errorf("%d of 300 casts were handled", got)
+		}
+	})
+}
+
+func TestPermitOutlivesAShortDeadline(t *testing.T) {
+	pooled(t, 3, noDisk, func(w *world, a *audience) {
+		const delay = 30 * time.Millisecond
+		w.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: delay, DelayMax: delay})
+		web := a.latest["web"]
+		_, _ = web.callPool("key", 3*delay) // too short for a permit and the call
+		elapse(time.Second)
+		if got, err := web.callPool("key", 3*delay); got != web.Owner("key") {
+			w.Errorf("the second call = %q, %v, want the owner", got, err)
+		}
+	})
+}
+
+func TestDrainReroutesACastBehindAnotherServer(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, a *audience) {
+		web, n1, n2 := a.latest["web"], a.latest["n1"], a.latest["n2"]
+		w.ok("drain", n2.Pool(worker).Drain(w.Context()))
+		s := &schedule{world: w, audience: a}
+		defer s.endHangs()
+		s.flood(web, n1)
+
+		accepted := make(chan error, 1)
+		go func() {
+			large := membership.KeyCall{Server: worker, Event: "id", Value: map[string][]byte{"pad": make([]byte, 60<<10)}}
+			accepted <- web.Pool(worker).Cast(w.Context(), large)
+		}()
+		elapse(time.Second)
+		if len(accepted) > 0 {
+			w.Fatal("the cast is not blocked")
+		}
+
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		w.ok("register", n2.Pool(worker).Register(ctx))
+		w.ok("drain", n1.Pool(worker).Drain(ctx))
+		w.ok("cast", <-accepted)
+		elapse(time.Second)
+		if got := [2]uint64{n1.worker.Stats().Handled, n2.worker.Stats().Handled}; got != [2]uint64{0, 1} {
+			w.Errorf("the two workers have handled %v casts, want one on the second", got)
 		}
 	})
 }

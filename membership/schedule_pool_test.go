@@ -40,6 +40,10 @@ func (a *audience) startWorker(c *membership.Cluster) (*genserver.Server, error)
 			}
 			return struct{}{}, nil
 		})
+		genserver.Handle(s, "forward", func(_ context.Context, _ genserver.From, takes time.Duration) (struct{}, error) {
+			elapse(takes)
+			return struct{}{}, c.CheckRouting() // a request of its own would need that
+		})
 		return s.SetMailbox(genserver.Mailbox{Len: 4})
 	})
 	if err != nil {
@@ -107,7 +111,10 @@ func (o *observer) request(i int) {
 	if err := o.castToPool(time.Millisecond, patience); err != nil {
 		o.errorf("a planned operation has failed a cast: %v", err)
 	}
-	if _, err := o.callPool(strconv.Itoa(-i), patience); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	call := membership.KeyCall{Key: strconv.Itoa(-i), Server: worker, Event: "forward", Value: 15 * time.Millisecond}
+	if _, err := membership.CallPool[struct{}](ctx, o.Pool(worker), call); err != nil {
 		o.errorf("a planned operation has failed a call: %v", err)
 	}
 }

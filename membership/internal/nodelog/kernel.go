@@ -24,7 +24,7 @@ type kernelHandler struct {
 // Handle implements [slog.Handler].
 func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
-	var peer, server string
+	var peer, server, pool string
 	var essential bool
 	for a := range r.Attrs {
 		switch a.Key {
@@ -32,6 +32,8 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 			a.Key, peer = "peer", a.Value.String()
 		case "server":
 			server = a.Value.String()
+		case "pool":
+			pool = a.Value.String()
 		case "count", "stack":
 			essential = true
 		}
@@ -50,7 +52,7 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 	// The queue could omit a count of lost casts, or still hold a crash when the program exits. Those
 	// records bypass it, and so do the program's own faults. Neither delays a link or gossip.
 	ofProgram := server != "" && server != h.gossip
-	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == ""
+	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == "" && pool == ""
 	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {
 		return h.Handler.Handle(ctx, out)
 	}

@@ -22,6 +22,7 @@ type Wallet struct {
 type permit struct {
 	link    Link // of the last grant; nil before the first
 	granted bool
+	ended   chan struct{}     // closed when the last grant is void
 	since   int               // the term of the last grant
 	term    int               // counts the ends of grants, and of requests for one
 	refs    map[string]string // "server@member", for each server that may have requests in flight
@@ -31,6 +32,9 @@ type permit struct {
 func (p *permit) valid() bool { return p != nil && p.granted && !p.link.Closed() }
 
 func (p *permit) void() {
+	if p.granted {
+		close(p.ended)
+	}
 	p.granted = false
 	p.term++
 }
@@ -39,7 +43,10 @@ func (p *permit) void() {
 type Ticket struct {
 	permit *permit
 	term   int
+	ended  <-chan struct{}
 }
+
+func (p *permit) ticket() Ticket { return Ticket{p, p.term, p.ended} }
 
 // Sent ends the use of a permit that [Wallet.Use] began.
 func (t Ticket) Sent() { t.permit.sending.Add(-1) }
@@ -71,7 +78,7 @@ func (p *permit) use(server string) (Ticket, string) {
 	if ref != "" {
 		p.sending.Add(1)
 	}
-	return Ticket{p, p.term}, ref
+	return p.ticket(), ref
 }
 
 // Valid reports whether the grant under which a request was sent still holds.
@@ -92,7 +99,7 @@ func (w *Wallet) Ask(pool, member string) (t Ticket, full bool) {
 	if p.granted && !p.valid() {
 		p.void() // so that the requests of the last grant are not taken for those of the next
 	}
-	return Ticket{p, p.term}, len(p.refs) >= MaxServers
+	return p.ticket(), len(p.refs) >= MaxServers
 }
 
 // addLocked adds a permit, and from time to time deletes those that have nothing in flight.
@@ -120,8 +127,9 @@ func (w *Wallet) addLocked(pool, member string) *permit {
 func (w *Wallet) Granted(t Ticket, link Link) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if p := t.permit; p.term == t.term {
+	if p := t.permit; p.term == t.term && !p.granted {
 		p.granted, p.link, p.since = true, link, p.term
+		p.ended = make(chan struct{})
 	}
 }
 
@@ -147,7 +155,7 @@ func (w *Wallet) Revoke(pool, member string) (t Ticket, servers []string, ok boo
 		p = new(permit)
 	}
 	p.void()
-	return Ticket{p, p.term}, slices.Sorted(maps.Keys(p.refs)), p.sending.Load() == 0
+	return p.ticket(), slices.Sorted(maps.Keys(p.refs)), p.sending.Load() == 0
 }
 
 // Flushed forgets the servers that [Wallet.Revoke] returned, unless the permit has been granted again.
