@@ -55,7 +55,7 @@ func TestStuckBodiesDoNotDelayThoseOfOtherServices(t *testing.T) {
 		window, size, casts int
 	}{
 		{"one exceeds the window", 2 << 20, 2<<20 + 1, 2},
-		{"incomplete ones exceed their limit", 8 << 20, 600_000, 22},
+		{"incomplete ones exceed their limit", 12 << 20, 800_000, 31},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -67,8 +67,8 @@ func TestStuckBodiesDoNotDelayThoseOfOtherServices(t *testing.T) {
 				w.connect(a, "b")
 				for i := range tt.casts {
 					go a.Cast(w.t.Context(), "b", "hung", transport.Message{Body: zeros()[:tt.size], Urgent: i == 0})
+					settle()
 				}
-				settle()
 
 				if _, err := a.Call(w.t.Context(), "b", "idle", sized(tt.size, 0)); err != nil {
 					w.t.Error(err)
