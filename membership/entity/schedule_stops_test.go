@@ -140,3 +140,29 @@ func TestOnlyAMissingHostDuringADrainExcusesAFailure(t *testing.T) {
 		})
 	}
 }
+
+// A rollout replaces the only host of prices slowly, and then goes on to that of orders. The jobs have waited
+// for longer than hostPatience, but they have their prices before the drain first checks them.
+func TestDrainSparesAJobWhoseWaitHasEnded(t *testing.T) {
+	for _, way := range priceReads {
+		if way.givesUp {
+			continue
+		}
+		t.Run(way.name, func(t *testing.T) {
+			withShop(t, storeMode, []string{"n1/order"}, func(t *testing.T, s *shop) {
+				readAndWork := func(ctx context.Context) error { return errors.Join(way.read(ctx), spend(ctx, 8*time.Second)) }
+				s.readPrice.Store(&readAndWork)
+				s.startJobs(0)
+				elapse(hostPatience - 2*time.Second)
+
+				var drain sync.WaitGroup
+				drain.Go(func() { s.drain("n1/order", time.Minute) })
+				elapse(2 * time.Second)
+				s.start("n2/price")
+				drain.Wait()
+
+				s.wantJobs(shopOrders, shopOrders) // only the waiting job of each order remains
+			})
+		})
+	}
+}

@@ -53,6 +53,20 @@ func TimeOut(ctx context.Context, kind string) {
 	}
 }
 
+// FindHost is like [MissHost] for a call that has reached a host. The time spent waiting for that kind no
+// longer counts. A call that has already failed still does, because the handler may yet return its error.
+func FindHost(ctx context.Context, kind string) {
+	w, ok := ctx.Value(hostWaitKey{}).(*HostWait)
+	if !ok {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.kind == kind {
+		w.first = w.last
+	}
+}
+
 func (w *HostWait) miss(now time.Time, kind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

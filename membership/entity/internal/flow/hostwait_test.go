@@ -25,3 +25,17 @@ func TestHostWaitEndsAfterAGap(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAHostOfItsKindEndsAHostWait(t *testing.T) {
+	start := time.Unix(1_700_000_000, 0)
+	now := start.Add(time.Second)
+	for found, want := range map[string]time.Duration{"k": 0, "other": time.Second} {
+		var w HostWait
+		w.miss(start, "k")
+		w.miss(now, "k")
+		FindHost(WithHostWait(t.Context(), &w), found)
+		if got := w.Current(now).Lasted; got != want {
+			t.Errorf("after a host of %q: got a wait of %v, want %v", found, got, want)
+		}
+	}
+}

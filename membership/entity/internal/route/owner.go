@@ -20,6 +20,8 @@ func (r *Router) AskOwner(ctx context.Context, key string, ask func(context.Cont
 		flow.MissHost(ctx, r.kind)
 		return true, protocol.ErrNoHost
 	}
+	flow.FindHost(ctx, r.kind)
+
 	ctx, stop := r.whileOwner(ctx, key, owner.ID, abandonAfter, 0)
 	defer stop()
 	return ask(ctx, owner)
