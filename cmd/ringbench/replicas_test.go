@@ -42,6 +42,16 @@ func TestRunBlamesOnlyUnequalZones(t *testing.T) {
 	}
 }
 
+func TestRunWarnsOfMoreReplicasThanNodes(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{"nodes": zonedNodes(1, 1)})
+	for flags, warns := range map[string]bool{"": false, " --rf 2": false, " --rf 3": true, " --rf 3 --only balance": false} {
+		if _, stderr := expect(t, 0, runReplicas+flags); strings.Contains(stderr, "exceeds a cluster size of 2") != warns {
+			t.Errorf("flags %q: want a warning: %v, got %q", flags, warns, stderr)
+		}
+	}
+}
+
 func TestPeakReplicaLoadIsReportedLimitedAndCompared(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{

@@ -169,6 +169,12 @@ func (e *env) runBenchmarks(cmd *cobra.Command, r *runCommand) error {
 			return err
 		}
 	}
+
+	// This is no error, because the other cluster sizes and metrics are still valid.
+	if fewest := slices.Min(c.Nodes); c.Replicas > fewest && e.given(cmd, "rf") && slices.Contains(c.Groups, measure.Replicas) {
+		e.note("warning: --rf %d exceeds a cluster size of %d; a node holds at most one replica of a key, so that size is measured with %[2]d", c.Replicas, fewest)
+	}
+
 	return e.bench(&r.benchFlags, r.keys.seed, known(c), func() (*result.File, error) {
 		if c.Keys, err = e.loadKeys(ctx, r.keys); err != nil {
 			return nil, err
