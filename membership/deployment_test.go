@@ -32,7 +32,8 @@ const (
 // A deployment assigns addresses to the processes in its slots, and connects their dials. An address
 // that a slot has given up drops all packets.
 type deployment struct {
-	seeding seeding
+	seeding    seeding
+	pairsUntil time.Time // until then, the virtual address connects the slots in pairs, as chance may do
 
 	mu     sync.Mutex
 	dice   *rand.Rand
@@ -95,7 +96,7 @@ func (d *deployment) started(c *membership.Cluster) {
 
 // configure gives a node its address, its seeds and its view of the network.
 func (d *deployment) configure(c *membership.Config) {
-	c.Network = deployedNetwork{c.Network, d}
+	c.Network = deployedNetwork{c.Network, d, max(d.slotOf(c.ID), 0)}
 	if !c.Client {
 		c.Advertise = d.leases[d.slots[d.slotOf(c.ID)].lease].addr
 	}
@@ -125,8 +126,8 @@ func (d *deployment) lookUp(context.Context) (addrs []string, _ error) {
 	return addrs, nil
 }
 
-// route returns the listener to which addr leads. It is empty if the connection is refused.
-func (d *deployment) route(addr string) (listener string, silent bool) {
+// route returns the listener to which addr leads from a slot. It is empty if the connection is refused.
+func (d *deployment) route(from int, addr string) (listener string, silent bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var backends []string
@@ -142,6 +143,8 @@ func (d *deployment) route(addr string) (listener string, silent bool) {
 	switch {
 	case addr != virtualAddr:
 		return addr, slices.ContainsFunc(d.leases, func(l lease) bool { return l.addr == addr })
+	case time.Now().Before(d.pairsUntil):
+		return d.slots[(from^1)%len(d.slots)].id + ":7022", false
 	case len(backends) == 0:
 		return "", false
 	}
@@ -152,10 +155,11 @@ func (d *deployment) route(addr string) (listener string, silent bool) {
 type deployedNetwork struct {
 	transport.Network
 	deployment *deployment
+	slot       int // 0 on a client
 }
 
 func (n deployedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	listener, silent := n.deployment.route(addr)
+	listener, silent := n.deployment.route(n.slot, addr)
 	switch {
 	case silent:
 		<-ctx.Done()

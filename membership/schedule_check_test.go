@@ -30,6 +30,15 @@ func (s *schedule) settle() bool {
 	s.restartStoppedRing()
 	s.checkViews()
 
+	// If no ring is left, the readiness of a lone node depends on whether its last dial has led to itself.
+	inRing := func(o *observer) bool { return !o.config.Client && !o.Alone() }
+	if s.seeding == virtualSeed && !slices.ContainsFunc(s.running(), inRing) {
+		if waiting := slices.DeleteFunc(s.running(), func(o *observer) bool { return o.config.Client || o.Out() }); len(waiting) > 1 {
+			s.Errorf("%d nodes have not found each other", len(waiting))
+		}
+		return false
+	}
+
 	members := s.routing()
 	for _, o := range s.running() {
 		if !o.config.Client && !slices.Contains(members, o) {
@@ -272,6 +281,9 @@ func (s *schedule) checkBacklog() {
 func (s *schedule) checkBursts() {
 	job := s.observe(s.AddClient("job"))
 	elapse(40 * time.Second) // idle links close
+	if len(s.routing()) == 0 {
+		s.Fatal("no member serves any longer")
+	}
 	for _, from := range []*observer{job, pick(s.dice, s.routing()...)} {
 		s.note("burst from %s", from.config.ID)
 		before := from.missing()

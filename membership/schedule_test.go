@@ -136,11 +136,15 @@ func (s *schedule) play(w *world) {
 	defer s.casting.Wait()
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
 	s.deployment = newDeployment(s.seeding, s.size, s.dice.Uint64())
+	s.deployment.pairsUntil = time.Now().Add(pick(s.deployment.dice, 0, time.Second, 30*time.Second))
 	for _, slot := range s.deployment.slots {
 		s.Add(slot.id)
 	}
 	s.observe(s.AddClient("web"))
 	elapse(10 * time.Second)
+	if outsider(s.routing()) != nil && !s.settle() { // a later restart could join the rings by chance
+		return
+	}
 
 	for _, checks := range [][]func(){{s.checkRollout, s.checkBacklog}, {s.checkMove, s.checkBursts}} {
 		for range 7 {
