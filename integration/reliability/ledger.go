@@ -68,9 +68,10 @@ const intro = `# Reliability
 
 This page records the latest long run of each check, at the commit that its row names. A single violation fails a row, which then says
 **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
+The last column gives the first seed of each range that is known to have failed in another run. The causes in bold remain.
 
-| check | claim | tested with | violations | commit |
-|---|---|---|---|---|
+| check | claim | tested with | violations | commit | ranges that have failed |
+|---|---|---|---|---|---|
 `
 
 const usage = `
@@ -81,10 +82,12 @@ leave the larger one. It is a violation only if the node knew that its side was 
 ## Repeating a check
 
 ` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
-Each run of the simulator draws a new range of seeds, also after a failure, and is recorded as it comes out. A seed that has led to a fix
-becomes a regression test instead. The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
+Each run of the simulator draws a new range of seeds. Runs outside that command change no row, so add any range that fails to
+[failed.go](integration/reliability/failed.go). A seed that has led to a fix becomes a regression test.
+The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.
+The check pool-rollout needs root too.
 The checks on MySQL and Vitess likewise need the programs that ` + "`.ci/run mysql vitess`" + ` installs.
 These are the commands, with their running times on two shared cores:
 
@@ -97,10 +100,10 @@ func (l ledger) markdown() string {
 	for _, c := range checks {
 		i := slices.IndexFunc(l, func(e entry) bool { return e.Check == c.name })
 		if i < 0 {
-			fmt.Fprintf(&b, "| %s | %s | not run yet | | |\n", c.name, c.what)
+			fmt.Fprintf(&b, "| %s | %s | not run yet | | | %s |\n", c.name, c.what, failedRanges[c.name])
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].violations(), l[i].Commit)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].violations(), l[i].Commit, failedRanges[c.name])
 	}
 	b.WriteString(usage + "```sh\n")
 	for _, e := range l {
