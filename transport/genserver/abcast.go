@@ -165,6 +165,12 @@ func (f *fanout) run() error {
 
 // sendAll sends all parts. No send outlasts it, even after a panic.
 func (f *fanout) sendAll() {
+	// A lone part can delay no other, and the timer costs as much as a small cast.
+	if len(f.parts) == 1 {
+		f.parts[0].err = f.parts[0].send()
+		return
+	}
+
 	helped := make(chan struct{})
 	timer := time.AfterFunc(fanoutAfter, func() {
 		defer close(helped)

@@ -82,3 +82,20 @@ func TestAbcastPanicsInItsCaller(t *testing.T) {
 		genserver.Abcast(w.t.Context(), k, []string{"slow", "other"}, "put", 1)
 	})
 }
+
+// A timer would double the cost of a small cast, and a lone destination can delay no other.
+func TestAbcastToOneDestinationNeedsNoTimer(t *testing.T) {
+	bubble(t, func(w *world) {
+		k, refs := w.nodes["a"], []string{"s"}
+		start(w, k, "s", func(context.Context, *genserver.Server) error { return nil }).Pause()
+
+		allocs := testing.AllocsPerRun(100, func() {
+			if err := genserver.Abcast(context.Background(), k, refs, "put", 1); err != nil {
+				w.t.Error(err)
+			}
+		})
+		if allocs > 3 {
+			w.t.Errorf("got %v allocations, want at most 3", allocs)
+		}
+	})
+}
