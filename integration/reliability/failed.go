@@ -9,7 +9,7 @@ var failedRanges = map[string]string{
 		"**seed 738581298811, a [known limit](docs/internals/testing.md#limits-of-the-protocol)**",
 	"membership-deployment": "625403562682, 93360239033",
 	"membership-database":   "543616412814",
-	"membership-faults":     "1, 530000",
+	"membership-faults":     "1, 530000, 915000",
 	"entity-schedules":      "1; **seed 520270 of the schedules without faults, in which a call among separated replicas can time out**",
 	"entity-methods":        "its fixed range, at 480392d",
 	"entity-postgres":       "its fixed range, at 3e9a95a",
