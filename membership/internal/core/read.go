@@ -30,6 +30,9 @@ func (n *Node) Alone() bool { return n.replica.Alone() }
 // Unlike [Node.Out], it is false after an eviction from which the node may return.
 func (n *Node) StaysOut() bool { return n.Alone() && n.staysOut }
 
+// Barred reports whether the node stays out because a meeting has shown that an earlier run was removed.
+func (n *Node) Barred() bool { return n.StaysOut() && n.barred }
+
 // Out reports whether the node is standalone because it left or was removed. After a restart
 // without a disk, it is false until a member reports the removal.
 func (n *Node) Out() bool { return n.Alone() && (n.staysOut || n.past.Own.Len() > 0) }
