@@ -26,7 +26,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 		return slog.LevelWarn, "a connection has reached its limit on streams, and further ones wait"
 	case e.Kind == GaveUp:
 		return slog.LevelWarn, "stopped redialing after too many failed attempts"
-	case e.Kind == DialFailed && isTLSRejection(e.Err):
+	case e.Kind == DialFailed && isTLSRejection(e.Err) && k.local.Keys == nil:
+		// With keys there is no certificate to check, and a new node is rejected until its key has spread.
 		return slog.LevelWarn, "TLS handshake failed; check the certificates of both nodes"
 	case e.Kind == LinkUp, e.Kind == LinkDown:
 		if e.Peer.Role == RoleNode { // clients connect and disconnect routinely
