@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270101184625-827071b19d0b
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270101213031-6d652862f623
+	github.com/clusterluck/clusterluck v0.0.0-20270102082528-06e14d643960
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270102082528-06e14d643960
 	github.com/zeebo/xxh3 v1.2.1
 )
 
