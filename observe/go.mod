@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270102004340-7da7fa51aed2
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270101213050-2a96b233ca75
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270102084212-62499a4ba93c
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270102084212-62499a4ba93c
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
@@ -14,7 +14,7 @@ require (
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/clusterluck/clusterluck v0.0.0-20270101185141-348582447d40 // indirect
+	github.com/clusterluck/clusterluck v0.0.0-20270102084212-62499a4ba93c // indirect
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	github.com/flynn/noise v1.1.0 // indirect
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
