@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
 func TestWarningsStateWhatHappened(t *testing.T) {
@@ -37,7 +39,8 @@ func TestOnlyRejectedTLSHandshakesAreWarnings(t *testing.T) {
 		os.ErrDeadlineExceeded: slog.LevelDebug,
 	} {
 		e := &Event{Kind: DialFailed, Err: fmt.Errorf("%w: %w", ErrTLS, cause)}
-		if got, _ := new(Kernel).describeEvent(e); got != want {
+		k := &Kernel{local: new(session.Local)}
+		if got, _ := k.describeEvent(e); got != want {
 			t.Errorf("%v is logged at level %v, want %v", e.Err, got, want)
 		}
 	}
