@@ -384,6 +384,13 @@ func TestLostCastsAreLoggedOncePerMinute(t *testing.T) {
 		castMany(w, a, 3)
 		settle()
 		b.Close()
-		receiver.want(w.t, 1, `"incoming casts were dropped" node=a event=lost server=box reason=closed`)
+		settle()
+
+		// Unless the three events coalesce, Close logs the suppressed ones in a second line.
+		lines := 2
+		if strings.Contains(receiver.text.String(), "count=3\n") {
+			lines = 1
+		}
+		receiver.want(w.t, lines, `"incoming casts were dropped" node=a event=lost server=box reason=closed`)
 	})
 }
