@@ -328,10 +328,13 @@ func (f *fleet) servesAllKeys(node *membership.Cluster) {
 	f.servesKind(node, "x")
 }
 
+// servedKeys is the number of keys that servesKind calls.
+const servedKeys = 30
+
 // servesKind is like servesAllKeys for any kind of counter.
 func (f *fleet) servesKind(node *membership.Cluster, kind string) {
 	f.Helper()
-	for key := range 30 {
+	for key := range servedKeys {
 		_, err := add(kind).Call(f.Context(), node, fmt.Sprint(key), 1)
 		f.must(err)
 	}

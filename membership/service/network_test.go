@@ -189,9 +189,19 @@ func TestReplicaThatCannotDialOutDoesNotGetAllKeys(t *testing.T) {
 
 			f.servesAllKeys(oldest.Node())
 			f.servesAllKeys(f.startClient().Node())
+
+			// The IDs are random, so a replica's share of a few keys may be empty.
+			shares := make(map[string]int)
+			for key := range servedKeys {
+				shares[oldest.Node().Owner(fmt.Sprint(key))]++
+			}
 			for _, r := range f.live[:1+healthy] {
-				if r.active() == 0 {
-					f.Errorf("%s has no keys, want a share for each of %d replicas", r.host, 1+healthy)
+				id := r.Node().ID()
+				if !oldest.Node().Ring().Has(id) {
+					f.Errorf("%s is not in the ring", r.host)
+				}
+				if got := r.active(); got != shares[id] {
+					f.Errorf("%s has %d keys, want its share of %d", r.host, got, shares[id])
 				}
 			}
 			f.wantAdvice("this replica cannot be dialed by one replica")
