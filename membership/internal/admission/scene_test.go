@@ -134,6 +134,13 @@ func (s *scene) stray() {
 	delete(s.table, "you")
 }
 
+// strayListingSender is like stray, but this node has returned to a ring that lists an earlier run of the sender.
+func (s *scene) strayListingSender() {
+	s.stray()
+	s.table["you"] = s.in.Self
+	s.Past.Arrival = admission.ByReturn
+}
+
 // expelledStray makes the sender, in an unrelated ring, reject this node because an operator has removed it.
 func (s *scene) expelledStray() {
 	s.stray()
