@@ -178,9 +178,26 @@ func (s *schedule) restartStoppedRing() {
 	}
 }
 
+// hasClosingLink reports whether a node has a link that takes no more requests, but has had no LinkDown.
+func (s *schedule) hasClosingLink(o *observer) bool {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range o.Kernel().Peers() {
+		if !p.Connected && o.links[p.ID] == 1 {
+			return true
+		}
+	}
+	return false
+}
+
 // checkLinks checks the connections and queues of a node in a healthy cluster.
 func (s *schedule) checkLinks(o *observer) {
-	synctest.Wait()
+	if s.hasClosingLink(o) {
+		elapse(20 * time.Millisecond) // an idle link closes within three round trips
+		synctest.Wait()
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range o.Kernel().Peers() {
