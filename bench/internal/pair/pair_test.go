@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 // remote returns the systems that serve other processes.
 func remote() (all []system.System) {
-	for _, s := range system.All() {
+	for _, s := range slices.Concat(system.All(), system.Routed()) {
 		if s.Serve != nil {
 			all = append(all, s)
 		}
