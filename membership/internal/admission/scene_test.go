@@ -138,6 +138,7 @@ func (s *scene) stray() {
 func (s *scene) strayListingSender() {
 	s.stray()
 	s.table["you"] = s.in.Self
+	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0)
 	s.Past.Arrival = admission.ByReturn
 }
 

@@ -3,6 +3,7 @@ package core_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,6 +127,48 @@ func TestReturnDoesNotUndoARemoval(t *testing.T) {
 			w.run(30 * time.Second)
 			if ring := w.ring("a"); strings.Contains(ring, "x") {
 				t.Errorf("a has the ring [%s], want x to stay removed", ring)
+			}
+		})
+	}
+}
+
+// The seed's new ring lists b, which then runs in the ring that has removed the seed. Unless the seed
+// remembers that exit, b may only have been restored from the backup of a cluster that no longer exists.
+func TestSeedYieldsToAListedNodeOnlyIfItRemembersItsRemoval(t *testing.T) {
+	for _, remembers := range []bool{false, true} {
+		t.Run(fmt.Sprint("remembers=", remembers), func(t *testing.T) {
+			w := newWorld(t, core.Config{Durable: true}, "seed", "b", "old", "new")
+			w.must(w.rejoin("b", "seed"))
+			w.must(w.rejoin("old", "seed"))
+			w.run(2 * time.Second)
+			w.must(w.remove("b", "seed"))
+			w.run(10 * time.Second)
+			backup := w.nodes["b"].disk
+			for _, name := range []string{"seed", "b", "old"} {
+				w.kill(name)
+			}
+
+			if remembers {
+				w.restart("seed", w.nodes["seed"].disk)
+			} else {
+				w.fresh("seed")
+			}
+			w.fresh("b")
+			w.must(w.rejoin("b", "seed"))
+			w.must(w.rejoin("new", "seed"))
+			w.run(2 * time.Second)
+
+			w.kill("b")
+			w.restart("b", backup)
+			w.run(10 * time.Second)
+			_ = w.rejoin("b", "seed")
+			w.run(5 * time.Second)
+
+			seed := w.nodes["seed"]
+			explains := func(e effect.Event) bool { return strings.Contains(e.Why, "removed this node") }
+			explained := slices.ContainsFunc(seed.events, explains)
+			if seed.StaysOut() != remembers || explained != remembers {
+				t.Errorf("the seed stays out: %v, and has reported why: %v; want %v", seed.StaysOut(), explained, remembers)
 			}
 		})
 	}
