@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270102082528-06e14d643960
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270102082528-06e14d643960
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270102104413-90ccc63b0ae0
 	github.com/zeebo/xxh3 v1.2.1
 )
 
