@@ -112,3 +112,26 @@ func TestSeedThatRemovedTheNodeOfAnotherClusterIsAWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeThatReachesNoSeedWarnsOnce(t *testing.T) {
+	for seed, want := range map[string]int{"n1:7022": 0, "gone:7022": 1} {
+		seeded := func(c *membership.Config) {
+			if c.ID == "n2" {
+				c.Join = []string{seed}
+			}
+		}
+		observed(t, 1, seeded, func(w *world, a *audience) {
+			w.Add("n2")
+			warnings := &a.latest["n2"].warnings
+			elapse(90 * time.Second)
+			if got := warnings.count("has not joined"); got != 0 {
+				w.Errorf("seed %s: got %d warnings while it could still be starting", seed, got)
+			}
+
+			elapse(5 * time.Minute)
+			if got := warnings.count("has not joined"); got != want {
+				w.Errorf("seed %s: got %d warnings, want %d", seed, got, want)
+			}
+		})
+	}
+}
