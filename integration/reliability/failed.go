@@ -10,7 +10,7 @@ var failedRanges = map[string]string{
 	"membership-deployment": "625403562682, 93360239033",
 	"membership-database":   "543616412814",
 	"membership-model":      "seed 1 of its random walks, at e23af47",
-	"membership-faults":     "1, 530000, 915000; seed 268202, after which a check was corrected",
+	"membership-faults":     "1, 530000, 915000; seed 268202, after which a check was corrected; seed 1257048",
 	"entity-schedules":      "1; **seed 520270 of the schedules without faults, in which a call among separated replicas can time out**",
 	"entity-methods":        "its fixed range, at 480392d",
 	"entity-postgres":       "its fixed range, at 3e9a95a",
