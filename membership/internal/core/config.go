@@ -47,7 +47,7 @@ type Config struct {
 	Sign      ed25519.PrivateKey
 
 	Liveness liveness.Config
-	Observer admission.Observer // lets the simulator count the rules that apply
+	Observer admission.Observer `json:"-"` // lets the simulator count the rules that apply
 }
 
 func (c Config) withDefaults() Config {

@@ -2,6 +2,8 @@
 //
 //	go run ./membership/internal/sim/cmd -n 1000000 -for 10m -json totals.json
 //	go run ./membership/internal/sim/cmd -seed 17 -log
+//	go run ./membership/internal/sim/cmd -seed 17 -shrink -save plan.json
+//	go run ./membership/internal/sim/cmd -plan plan.json -log
 //	go run ./membership/internal/sim/cmd -family forks -n 3000 -rules
 //	go run ./membership/internal/sim/cmd -hashes -from 0 -n 2000
 package main
@@ -28,11 +30,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 	var family sim.Family
 	f.Var(&family, "family", "family of plans, by default the first of: "+sim.FamilyNames())
 	rules := f.Bool("rules", false, "print how often each admission rule applied")
-	seed := f.Int64("seed", -1, "single seed to run")
-	log := f.Bool("log", false, "with -seed: log every event")
-	steps := f.String("steps", "", "with -seed: run only these steps of the plan, such as 3,7,9")
-	shrink := f.Bool("shrink", false, "with -seed: minimize the steps that violate the same invariant")
-	reach := f.String("reach", "", "with -seed: minimize the steps in which this rule applies, such as Fork/crossed")
+	var one single
+	one.define(f)
 	from := f.Uint64("from", 0, "first seed of the range; random unless given")
 	n := f.Uint64("n", 1000, "number of seeds")
 	limit := f.Duration("for", time.Hour, "time after which no further seeds are started")
@@ -55,8 +54,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		stress.Seed, stress.Nodes, stress.For = *from, *nodes, time.Minute
 		return large(stress, scale, stdout)
 	}
-	if *seed >= 0 {
-		return one(family.Draw(uint64(*seed)), *steps, *reach, *log, *shrink, stdout, stderr)
+	if one.selected() {
+		return one.run(family, stdout, stderr)
 	}
 	given := false
 	f.Visit(func(f *flag.Flag) { given = given || f.Name == "from" })
@@ -152,35 +151,4 @@ func save(file string, stats *sim.Stats) error {
 		return err
 	}
 	return os.WriteFile(file, append(data, '\n'), 0o644)
-}
-
-// one runs a single plan.
-func one(plan sim.Plan, steps, reach string, log, shrink bool, stdout, stderr io.Writer) int {
-	plan, err := plan.Keep(steps)
-	if err != nil {
-		fmt.Fprintln(stderr, "sim:", err)
-		return 2
-	}
-	if shrink {
-		plan = sim.Shrink(plan)
-	}
-	if reach != "" {
-		plan = sim.ShrinkToRule(plan, sim.ParseRule(reach))
-	}
-	var to io.Writer
-	if log {
-		to = stdout
-	}
-	plan.World.HashOutputs = true
-	r, failure := sim.Play(plan, to)
-	fmt.Fprint(stdout, plan)
-	fmt.Fprintf(stdout, "run %016x\n", r.Hash())
-	if r.Stats.Misjudged > 0 {
-		fmt.Fprintln(stdout, "a node left the larger side of a fork, but could not have known that; this is no violation")
-	}
-	if failure != nil {
-		fmt.Fprintln(stdout, failure)
-		return 1
-	}
-	return 0
 }

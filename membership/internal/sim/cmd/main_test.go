@@ -22,6 +22,7 @@ func TestCommand(t *testing.T) {
 		{"some steps of a plan, and what came of them", "-seed 0 -steps 0 -log", 0, `(?s)meet at h1 h2.*event entered`},
 		{"one large cluster", "-nodes 20", 0, `^20 nodes for 1m0s: .* 5 crashes`},
 		{"a step that is not there", "-seed 0 -steps 999", 2, `^sim: invalid step "999"`},
+		{"a plan that is not there", "-plan missing.json", 2, `^sim: open missing.json`},
 		{"a flag that is not there", "-x", 2, `flag provided but not defined`},
 	}
 	for _, tt := range tests {
@@ -34,6 +35,38 @@ func TestCommand(t *testing.T) {
 				t.Errorf("output does not match %s:\n%.500s", tt.want, out.String())
 			}
 		})
+	}
+}
+
+func TestSavedPlanRepeatsItsRun(t *testing.T) {
+	for _, family := range []string{"faults", "orchestrated", "seeds", "forks", "database"} {
+		file := filepath.Join(t.TempDir(), "plan.json")
+		var drawn, loaded strings.Builder
+		if code := run([]string{"-family", family, "-seed", "3", "-save", file}, &drawn, &drawn); code != 0 {
+			t.Fatalf("%s: exit %d: %s", family, code, drawn.String())
+		}
+		run([]string{"-plan", file}, &loaded, &loaded)
+		if loaded.String() != drawn.String() {
+			t.Errorf("%s: the saved plan prints\n%s\nwant\n%s", family, loaded.String(), drawn.String())
+		}
+	}
+}
+
+func TestInvalidPlanIsRejected(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"Hosts": [`:                  "unexpected EOF",
+		`{"Nodes": []}`:                `unknown field "Nodes"`,
+		`{"Steps": [{"Do": "greet"}]}`: `unknown verb "greet"`,
+		`{"Steps": [{"Do": "meet"}]}`:  "invalid host in step 0",
+	} {
+		file := filepath.Join(t.TempDir(), "plan.json")
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if code := run([]string{"-plan", file}, &out, &out); code != 2 || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: got exit %d and %q, want 2 and %q", text, code, out.String(), want)
+		}
 	}
 }
 

@@ -49,27 +49,27 @@ type Config struct {
 	Idle        time.Duration // after which a link to a node that is not kept is closed; 30 s
 
 	// Boot starts a process on a host, from the state on its disk.
-	Boot func(h *Host, now time.Time, s effect.State, rng *rand.Rand, out *effect.Output) Process
+	Boot func(h *Host, now time.Time, s effect.State, rng *rand.Rand, out *effect.Output) Process `json:"-"`
 
 	// After is called with each input of a process and the resulting output, before that is
 	// executed. It may be nil.
-	After func(h *Host, c *Cause, out *effect.Output)
+	After func(h *Host, c *Cause, out *effect.Output) `json:"-"`
 
 	// Screen reports whether a message may pass between two hosts. If it is nil, all may.
-	Screen func(from, to *Host, m message.Message) bool
+	Screen func(from, to *Host, m message.Message) bool `json:"-"`
 
 	// Cost returns the processor time of one call of a process. If it is set, all hosts share
 	// one processor, and events wait for it in order of arrival.
-	Cost func(c *Cause) time.Duration
+	Cost func(c *Cause) time.Duration `json:"-"`
 
 	// Alarm is called at each time that [World.Wake] requested.
-	Alarm func(arg uint64)
+	Alarm func(arg uint64) `json:"-"`
 
 	// HashOutputs makes [World.Hash] cover the whole content of every output, and every deadline.
 	// It slows a run down.
-	HashOutputs bool
+	HashOutputs bool `json:"-"`
 
-	Log io.Writer // receives a line for each event; may be nil
+	Log io.Writer `json:"-"` // receives a line for each event; may be nil
 }
 
 func (c Config) withDefaults() Config {
