@@ -24,6 +24,16 @@ func newZoneRule(sizes []int32, n int) zoneRule {
 	return zoneRule{level, 0}
 }
 
+// take reports whether a zone that holds the given number of replicas gets another. If that is
+// one of the spare replicas, take uses it up.
+func (r *zoneRule) take(held int) bool {
+	if held == r.level && r.spare > 0 {
+		r.spare--
+		return true
+	}
+	return held < r.level
+}
+
 // A quota is a node's share of the replicas in a partition table, rounded down and up.
 type quota struct {
 	lo, hi int32

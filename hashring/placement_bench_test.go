@@ -29,6 +29,35 @@ func BenchmarkPlacementLocate(b *testing.B) {
 	}
 }
 
+func BenchmarkRendezvousAppendTop(b *testing.B) {
+	for _, nodes := range []int{10, 100, 1000} {
+		r := testenv.Must(hashring.NewRendezvous(numbered(nodes)))
+		b.Run(fmt.Sprintf("nodes=%d/replicas=3", nodes), func(b *testing.B) {
+			b.ReportAllocs()
+			top := make([]int, 0, 3)
+			for i := uint64(0); b.Loop(); i++ {
+				r.AppendTop(top, splitMix(61, i), 3)
+			}
+		})
+	}
+}
+
+func BenchmarkShuffleShard(b *testing.B) {
+	tenants := make([]string, 1<<12)
+	for i := range tenants {
+		tenants[i] = fmt.Sprint("tenant-", i)
+	}
+	for _, nodes := range []int{10, 100, 1000} {
+		r := newRing(b, hashring.Options{}, zoned(nodes, 3, 1)...)
+		b.Run(fmt.Sprintf("nodes=%d/zones=3/shard=6", nodes), func(b *testing.B) {
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				r.ShuffleShard(tenants[i%len(tenants)], 6)
+			}
+		})
+	}
+}
+
 func BenchmarkPlacementNew(b *testing.B) {
 	for _, nodes := range []int{10, 100, 1000, 10_000} {
 		for _, weights := range [][]int{nil, {1, 2, 3, 4}} {

@@ -1,8 +1,11 @@
 package hashring
 
 import (
+	"cmp"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -62,6 +65,43 @@ func TestLeastDraw(t *testing.T) {
 			draws := random(n)
 			draws[winner] = 1 << slotBits
 			check(draws)
+		}
+	}
+}
+
+// The paths of AppendTop for equal weights must agree with a sort, on both sides of each size at
+// which they change, and also when draws tie or are extreme.
+func TestRendezvousTopIsTheLeastDraws(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(5, 6))
+	kinds := map[string]func() uint64{
+		"random":  rnd.Uint64,
+		"tied":    func() uint64 { return rnd.Uint64N(4 << slotBits) },
+		"extreme": func() uint64 { return -rnd.Uint64N(2) },
+	}
+	sizes := []int{1, 2, 3, 4, 16, 17, 21, 22, minBlock, minBlock + 1, maxScalarDraws, maxScalarDraws + 1, maxBlocks * minBlock, maxBlocks*minBlock + 1}
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		for _, size := range sizes {
+			for range 10 {
+				hash, draws, want := rnd.Uint64(), make([]uint64, size), make([]int, size)
+				r := &Rendezvous{}
+				for i := range size {
+					draws[i], want[i] = kinds[kind](), i
+					r.seeds = append(r.seeds, mixStart(hash)^unmixFinish(draws[i]))
+					r.indexes = append(r.indexes, int32(i))
+				}
+				slices.SortStableFunc(want, func(i, j int) int { return cmp.Compare(draws[i]>>slotBits, draws[j]>>slotBits) })
+
+				for n := range seenRoom + 2 {
+					top := want[:min(n, size)]
+					if got := r.AppendTop(nil, hash, n); !slices.Equal(got, top) {
+						t.Fatalf("%d %s draws: the top %d are %v, want %v", size, kind, n, got, top)
+					}
+					// AppendTop may choose another path on this CPU.
+					if got := r.appendByThrees(nil, mixStart(hash), len(top)); !slices.Equal(got, top) {
+						t.Fatalf("%d %s draws: the top %d by threes are %v, want %v", size, kind, n, got, top)
+					}
+				}
+			}
 		}
 	}
 }

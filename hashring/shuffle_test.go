@@ -6,9 +6,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/zeebo/xxh3"
 )
 
 func shardIDs(r *hashring.Ring, tenant string, n int) []string {
@@ -55,6 +58,46 @@ func TestShuffleShardIsEvenOverZones(t *testing.T) {
 					t.Fatalf("shard %v has the zone counts %v, but leaves out %v", ids, inZone, node)
 				}
 			}
+		}
+	}
+}
+
+// referenceShard implements the documentation of ShuffleShard literally.
+func referenceShard(nodes []hashring.Node, tenant string, n int) []hashring.Node {
+	order := testenv.Must(hashring.NewRendezvous(nodes)).AppendTop(nil, xxh3.HashString("shuffle/"+tenant), len(nodes))
+	round, taken := make([]int, len(nodes)), make(map[string]int)
+	for _, i := range order {
+		round[i] = taken[nodes[i].Zone]
+		taken[nodes[i].Zone]++
+	}
+	slices.SortStableFunc(order, func(i, j int) int { return round[i] - round[j] })
+
+	var shard []hashring.Node
+	for _, i := range order[:min(n, len(nodes))] {
+		shard = append(shard, nodes[i])
+	}
+	return shard
+}
+
+// ShuffleShard ranks only as many nodes as it needs. A rare zone makes it rank more.
+func TestShuffleShardMatchesReference(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 3))
+	for range rounds(1000) {
+		nodes := numbered(2 + rng.IntN(300))
+		weights, zones, rare := 1+rng.IntN(2), 1+rng.IntN(4), rng.IntN(3)
+		for i := range nodes {
+			nodes[i].Weight, nodes[i].Zone = 1+rng.IntN(weights), strings.Repeat("z", rng.IntN(zones))
+			if i < rare*rare {
+				nodes[i].Zone = "rare"
+			}
+		}
+		r := newRing(t, hashring.Options{Points: 1}, nodes...)
+		r.Remove(nodes[len(nodes)-1].ID) // leaves a free slot
+		nodes = nodes[:len(nodes)-1]
+
+		tenant, n := fmt.Sprint(rng.Int()), 1+rng.IntN(12)
+		if got, want := r.ShuffleShard(tenant, n), referenceShard(nodes, tenant, n); !slices.Equal(got, want) {
+			t.Fatalf("the shard of %d from %d nodes is %v, want %v", n, len(nodes), got, want)
 		}
 	}
 }
