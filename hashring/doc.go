@@ -49,6 +49,11 @@
 //	PartitionTable.AppendReplicas  data moves in whole shards; it also follows zones
 //	Rendezvous.AppendOwners        you use a Rendezvous; it ignores zones
 //
+// Adding, removing or changing one node replaces at most one replica of a key, so a reader
+// still finds the others. There are two exceptions. A ring with several probes can replace
+// all of them, so leave [Options.Probes] at 1 for replicated data. A partition table can
+// replace several, so move its data with a [Planner].
+//
 // # Other tasks
 //
 //   - Set options, weights or zones with [New].

@@ -48,6 +48,9 @@ type Options struct {
 	// probes balance keys about as well as three times as many points, and make lookups
 	// about three times slower. The [Clusterluck] layout supports only one probe. The
 	// default is 1.
+	//
+	// Replicated data needs one probe. A key's replicas follow its closest probe, so with
+	// several probes, adding or removing one node can replace all of them at once.
 	Probes int
 
 	// Layout is the algorithm that positions points and keys. The default is [V1].

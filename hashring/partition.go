@@ -87,8 +87,8 @@ type PartitionMove struct {
 // The assignment depends only on the two numbers and on the IDs, weights and zones of
 // the nodes, so processes that know the same nodes agree without coordination. The price
 // is that a change of the nodes moves more replicas than necessary; [the ring format]
-// has the figures. To move the minimum, keep the table and call
-// [PartitionTable.Reassign].
+// has the figures. Even one node's change can replace all replicas of a partition. To move
+// the minimum, keep the table and call [PartitionTable.Reassign].
 //
 // All tables from this function hash keys and rank nodes alike. If you have more than one
 // table, or a table below another placement, use [NewSeededPartitionTable].

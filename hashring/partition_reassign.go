@@ -11,7 +11,8 @@ import (
 //
 // Reassign assumes that every replica in t is complete, and treats a drained node like a
 // failed one. An owner can therefore lack the data after a drain, or after a change during
-// the copies. A [Planner] has neither limit.
+// the copies. In rare cases, one node's change also replaces several replicas of a partition
+// at once. A [Planner] has none of these limits: it completes each copy before it drops one.
 //
 // The new table follows the rules for zones and replica shares of a [PartitionTable].
 // Within those rules, Reassign has these goals, in order of priority:

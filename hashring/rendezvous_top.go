@@ -21,7 +21,7 @@ const (
 // dst, best first, and returns the extended slice. The nodes are indexes into the slice
 // passed to [NewRendezvous]. The first is the owner, and each of the others is the owner
 // once those before it are removed, so the list suits replicas and failover. Zones are
-// ignored.
+// ignored. Adding, removing or reweighting one node replaces at most one node of the list.
 //
 // AppendTop appends all nodes if there are fewer than n, and none if n < 1. It examines
 // every node, and does not allocate if dst has enough capacity. It is fastest if the weights

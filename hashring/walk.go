@@ -11,6 +11,9 @@ import (
 // The replica set, or preference list, consists of the IDs of the first n distinct
 // nodes clockwise from the key, starting with its owner; n is the replication factor.
 //
+// With one probe, adding, removing or changing one node replaces at most one replica of a
+// key. With several it can replace all of them; see [Options.Probes].
+//
 // AppendOwners appends all nodes if the ring has fewer than n, and none if n < 1. It
 // does not allocate if dst has enough capacity and n is at most 16.
 func (s *Snapshot) AppendOwners(dst []string, key string, n int) []string {
@@ -155,7 +158,8 @@ func (s *Snapshot) before(k hashedKey) cursor {
 }
 
 // Successors returns an iterator over the distinct nodes clockwise from key, starting
-// with its owner. The iterator is lazy, so stopping early costs only the points visited
+// with its owner. The order is that of [Snapshot.AppendOwners], and so is the effect of
+// several probes. The iterator is lazy, so stopping early costs only the points visited
 // so far.
 func (s *Snapshot) Successors(key string) iter.Seq[Node] {
 	return func(yield func(Node) bool) {

@@ -27,6 +27,10 @@ import (
 //   - [BuraksezerV0] and [BuraksezerV1] take the order of GetClosestN.
 //   - [Groupcache] has no failover. Successors takes the next points.
 //
+// If the first nodes hold a key's replicas, check the scheme. Under [Nginx], [Groupcache],
+// [Stathat], [GoRedis] and [Serialx], adding or removing one node replaces at most one of
+// them. Under the others it can replace several.
+//
 // Nodes without points come last. The first few nodes take O(1) expected time if the
 // weights are similar, and all of them take O(points). Under [GoRedis], iteration takes
 // O(n log n) time for n nodes.

@@ -58,6 +58,40 @@ func TestSuccessorsListEveryNodeOnceWithTheOwnerFirst(t *testing.T) {
 	}
 }
 
+// The test also shows that the other schemes do replace several, as Successors documents.
+func TestRemovalReplacesAtMostOneSuccessor(t *testing.T) {
+	firstThree := func(table *compat.Table, key string) (ids []string) {
+		for n := range table.Successors(key) {
+			if ids = append(ids, n.ID); len(ids) == 3 {
+				break
+			}
+		}
+		return ids
+	}
+	stable := []compat.Scheme{compat.Nginx, compat.Groupcache, compat.Stathat, compat.GoRedis, compat.Serialx}
+	unweighted := []compat.Scheme{compat.Groupcache, compat.Stathat, compat.GoRedis, compat.BuraksezerV0, compat.BuraksezerV1}
+
+	for _, scheme := range compat.Schemes() {
+		o, most := compat.Options{Scheme: scheme, Weighted: scheme == compat.Spymemcached}, 0
+		for size := 5; size < 10; size++ {
+			nodes := numbered(size)
+			if !slices.Contains(unweighted, scheme) {
+				nodes[0].Weight = 5
+			}
+			before, after := mustTable(t, o, nodes...), mustTable(t, o, nodes[1:]...)
+			for i := range 500 {
+				key := fmt.Sprint(i, "-key")
+				now := firstThree(after, key)
+				lost := slices.DeleteFunc(firstThree(before, key), func(id string) bool { return slices.Contains(now, id) })
+				most = max(most, len(lost))
+			}
+		}
+		if (most == 1) != slices.Contains(stable, scheme) {
+			t.Errorf("%v replaces up to %d of three successors, but only %v should replace one", scheme, most, stable)
+		}
+	}
+}
+
 func TestKeyWithoutOwnerHasNoSuccessors(t *testing.T) {
 	for _, table := range []*compat.Table{{}, mustTable(t, compat.Options{Scheme: compat.Nginx}, numbered(3)...)} {
 		if got := slices.Collect(table.Successors("")); len(got) != 0 {
