@@ -11,6 +11,9 @@ import (
 // treated as a count of zero. Compare does not account for entries removed by
 // [Clock.Trim]; use [Clock.CompareTrimmed] for trimmed clocks.
 //
+// The ordering is partial, so a sort cannot use it; see "Sorting" in the package
+// documentation.
+//
 // Compare takes O(entries) time and does not allocate. Clocks with the same actors, or with
 // one actor more on one side, take about a nanosecond per entry or less. Their first
 // comparison takes several times as long, because it must also compare the names, unless

@@ -1,8 +1,10 @@
 package vectorclock_test
 
 import (
+	"cmp"
 	"fmt"
 	"log"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
@@ -27,6 +29,30 @@ func Example() {
 	// before
 	// concurrent
 	// after
+}
+
+// Compare is a partial order, so a sort cannot use it. The number of events gives an order
+// in which no version precedes its causes.
+func Example_sorting() {
+	var question, answer, aside vectorclock.Clock
+	question.Increment("b", 1)
+	answer = question.Clone()
+	answer.Increment("a", 2)
+	aside.Increment("c", 3) // concurrent with both
+	clocks := []*vectorclock.Clock{&answer, &aside, &question}
+
+	events := func(c *vectorclock.Clock) (n uint64) {
+		for dot := range c.Dots() {
+			n += dot.Count
+		}
+		return n
+	}
+	slices.SortFunc(clocks, func(a, b *vectorclock.Clock) int {
+		return cmp.Compare(events(a), events(b))
+	})
+
+	fmt.Println(slices.Index(clocks, &question) < slices.Index(clocks, &answer))
+	// Output: true
 }
 
 // Explain lists the counters that make two clocks concurrent.

@@ -149,6 +149,8 @@ func (c *Clock) CompareTrimmed(o *Clock) (order Ordering, exact bool) {
 		case b.restarted(d.b, d.a):
 			behind, reused = true, true
 		case h.hide(d, a, b):
+			// Trimming explains this difference, so it puts neither clock ahead. hide has
+			// added it to h, which decides below whether the result is exact.
 		case d.a.Count > d.b.Count:
 			ahead = true
 		case d.a.Count < d.b.Count:
