@@ -39,7 +39,7 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 		return
 	}
 	if f.ContestsNotMember(from, m.Entry) {
-		n.contest(now, from, false, out)
+		n.contest(now, from, occasion{}, out)
 		return
 	}
 	n.takeTombstone(now, from, m.Entry, m.Ring.Epoch, out)

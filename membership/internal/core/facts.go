@@ -9,8 +9,8 @@ import (
 )
 
 // restoreGrace is the number of Periods after its start in which a node claims no side of a fork
-// but itself. Nodes that were restored from old backups together look like a side until their ring
-// finds them.
+// but itself, except in an explicit meeting. Nodes that were restored from old backups together look like
+// a side until their ring finds them.
 const restoreGrace = 30
 
 // linkGrace is the number of Periods that a node has, after joining a ring or changing sides, to link to its members.

@@ -9,14 +9,24 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// contest tells a node that it is on the other side of a fork. reply marks the answer to a Fork.
-func (n *Node) contest(now time.Time, to string, reply bool, out *effect.Output) {
+// An occasion describes the message that a node contests.
+type occasion struct {
+	fork    bool // it is a Fork, so the answer is a reply
+	meeting bool // its sender is meeting the node explicitly
+}
+
+// contest tells a node that it is on the other side of a fork.
+func (n *Node) contest(now time.Time, to string, on occasion, out *effect.Output) {
 	n.mesh.NoteFork(now, to, out)
 	n.separation.Add(now, to)
-	m := &message.Fork{Ring: n.replica.Ring, Peer: n.replica.Entry(to), Listed: n.replica.Present(to), Reply: reply}
+	m := &message.Fork{Ring: n.replica.Ring, Peer: n.replica.Entry(to), Listed: n.replica.Present(to), Reply: on.fork}
 	m.Side = n.mesh.ProvenSide(to)
 	_, m.Meeting = n.meetings.With(to)
-	if !m.Meeting && n.startedRecently(now) {
+
+	// An explicit meeting needs the real count, whichever node has requested it. Otherwise this node
+	// could keep the larger side, while the other saw no reason to leave the smaller one.
+	explicit := m.Meeting || on.meeting
+	if !explicit && n.startedRecently(now) {
 		m.Side = message.Side{Live: 1, First: n.replica.ID}
 	}
 	n.mesh.Send(to, m, out)
@@ -36,7 +46,7 @@ func (n *Node) handleFork(now time.Time, from string, m *message.Fork, out *effe
 	n.separation.Add(now, from)
 	switch v.Action {
 	case admission.Contest:
-		n.contest(now, from, true, out)
+		n.contest(now, from, occasion{fork: true, meeting: m.Meeting}, out)
 	case admission.Merge:
 		n.takeTombstone(now, from, m.Peer, m.Ring.Epoch, out)
 	case admission.ChangeSides:

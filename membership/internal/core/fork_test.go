@@ -299,3 +299,23 @@ func TestRememberedEvictionAppliesAfterAMerge(t *testing.T) {
 		t.Errorf("x was put out %d times, want 2", got)
 	}
 }
+
+// A node that has just started claims no side but itself, so it would keep the larger side while the
+// smaller one saw no reason to yield. It must count its side for a meeting that the other has requested.
+func TestMeetingMergesAForkThroughARestartedNode(t *testing.T) {
+	for _, pair := range []string{"ac", "ca"} {
+		eachFork(t, false, func(w *world) {
+			from, restarted := pair[:1], pair[1:]
+			w.partition(larger, smaller)
+			w.restart(restarted, w.nodes[restarted].disk)
+			w.run(5 * time.Second)
+			w.partition()
+
+			w.must(w.meet(from, restarted))
+			w.run(5 * time.Second)
+			if !w.knows("a", "e") || !w.knows("e", "a") {
+				w.t.Errorf("after %s met %s, a has the ring [%s], and e [%s]", from, restarted, w.ring("a"), w.ring("e"))
+			}
+		})
+	}
+}
