@@ -319,3 +319,45 @@ func TestMeetingMergesAForkThroughARestartedNode(t *testing.T) {
 		})
 	}
 }
+
+// Node e was removed from the larger side, and inserted again. Meanwhile a duplicate has joined the smaller
+// side, which has collected more often. After a restart, e discards its tables for an automatic Meet from
+// that side, and with them the insertion. The meeting must not supersede the removal that e remembers.
+func TestAutomaticMeetingIsJudgedAgainAfterAReload(t *testing.T) {
+	w := forked(t, true, 1, 4)
+	w.partition(larger, smaller)
+	w.must(w.remove("c", "e"))
+	w.run(2 * time.Second)
+	w.must(w.insert("c", "e", 1))
+	w.run(5 * time.Second)
+	w.must(w.insert("c", "a", 1)) // so that e does not contest it
+	w.run(2 * time.Second)
+	disk := w.nodes["e"].disk
+
+	w.kill("e")
+	w.partition([]string{"c", "d"})
+	w.fresh("e")
+	w.must(w.meet("e", "a"))
+	w.kill("e")
+
+	// A Welcome would arrive before the Meet, and has its own rules.
+	w.loses = func(_ string, m message.Message) bool {
+		_, welcome := m.(*message.Welcome)
+		return welcome
+	}
+	w.start("e", *disk)
+	if err := w.rejoin("a", "e"); !errors.Is(err, effect.ErrRemoved) {
+		t.Errorf("the meeting ended with %v, want %v", err, effect.ErrRemoved)
+	}
+	w.wantRule("CatchUp/readmitted")
+	if !w.nodes["e"].Alone() {
+		t.Errorf("e has entered the ring [%s]", w.ring("e"))
+	}
+
+	// The side that has inserted it brings it back.
+	w.loses = nil
+	w.partition()
+	w.run(time.Minute)
+	w.search()
+	w.agree("a:1 b:1 c:1 d:1 e:1", "a", "b", "c", "d", "e")
+}

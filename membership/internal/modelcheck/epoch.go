@@ -100,10 +100,10 @@ func (w *world) outdated(ringIDs, epoch uint16) bool {
 	return slices.ContainsFunc(w.s.node[:], isAhead) || slices.ContainsFunc(w.s.views[:w.s.nviews], wasAhead)
 }
 
-// catchUp brings a node into the epoch of an invitation, and reports whether it is in it.
-func (w *world) catchUp(e envelope, in admission.Invitation) bool {
+// catchUp executes the verdict of CatchUp, and reports whether the node is in the epoch of the invitation.
+func (w *world) catchUp(e envelope, v admission.Verdict, in admission.Invitation) bool {
 	n, f := &w.s.node[e.to], w.factsOf(e.to)
-	switch v := f.CatchUp(in); v.Action {
+	switch v.Action {
 	case admission.Accept:
 	case admission.Assume:
 		n.epoch = e.epoch

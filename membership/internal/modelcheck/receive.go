@@ -109,7 +109,32 @@ func (w *world) handleNotMember(e envelope) {
 func (w *world) handleMeet(e envelope) {
 	n, f := &w.s.node[e.to], w.factsOf(e.to)
 	in := f.Usable(w.invitation(e, true, e.kind == asking))
-	switch action := f.Meet(in).Action; action {
+	if !w.acceptMeet(e, in) {
+		return
+	}
+	step := f.CatchUp(in)
+	if !w.catchUp(e, step, in) {
+		return
+	}
+	if step.Action.DropsTables() && !w.acceptMeet(e, in) {
+		return
+	}
+
+	w.enter(e, in)
+	v := w.factsOf(e.to).Answer(in)
+	if v.Action == admission.Merge {
+		w.take(e.to, e.self)
+	}
+	if v.Action != admission.Reject {
+		w.send(packet{e.kind + 1, e.to, e.from, n.ringIDs, n.table[e.to], n.table[e.from]})
+	}
+}
+
+// acceptMeet reports whether a node agrees to a Meet, and otherwise executes the rejection.
+func (w *world) acceptMeet(e envelope, in admission.Invitation) bool {
+	n := &w.s.node[e.to]
+	action := w.factsOf(e.to).Meet(in).Action
+	switch action {
 	case admission.StayOut, admission.Abdicate, admission.Resign:
 		w.stopServing(e.to, action)
 	case admission.TakeNotice:
@@ -120,19 +145,8 @@ func (w *world) handleMeet(e envelope) {
 		if n.asks&(1<<e.from) == 0 {
 			n.asks, w.changed = n.asks|1<<e.from, true
 		}
-	case admission.Accept:
-		if !w.catchUp(e, in) {
-			return
-		}
-		w.enter(e, in)
-		v := w.factsOf(e.to).Answer(in)
-		if v.Action == admission.Merge {
-			w.take(e.to, e.self)
-		}
-		if v.Action != admission.Reject {
-			w.send(packet{e.kind + 1, e.to, e.from, n.ringIDs, n.table[e.to], n.table[e.from]})
-		}
 	}
+	return action == admission.Accept
 }
 
 // handleWelcome handles a Welcome. meeting reports whether it answers a meeting in progress.
@@ -143,7 +157,7 @@ func (w *world) handleWelcome(e envelope, meeting bool) {
 		in.Ticket = 1
 	}
 	switch {
-	case !w.catchUp(e, in):
+	case !w.catchUp(e, w.factsOf(e.to).CatchUp(in), in):
 	case !meeting:
 		w.acceptListing(e, in)
 	case w.factsOf(e.to).Welcome(in, e.kind == rejoined).Action == admission.Accept:
