@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -110,9 +111,37 @@ func TestForkRegressions(t *testing.T) {
 		"a side with a removal follows the other":               60415731852,
 		"a node merges its exit in a later epoch":               60415736122,
 		"it then changes sides, and reports both exits":         60415725019,
+		"a node that has just started is met across a fork":     1798905731,
+		"a reload drops the insertion that undid a removal":     1798931810,
 	} {
 		if failure := playStrictly(family(t, "forks").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)
+		}
+	}
+}
+
+// saved returns a plan from testdata. Its file is named for the family and the seed that it was minimized from.
+func saved(t *testing.T, name string) sim.Plan {
+	t.Helper()
+	plan, err := sim.LoadPlan(filepath.Join("testdata", name+".json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// Unlike a seed, a saved plan outlasts a change of the generator. One in 5 to 20 of its timings has the race.
+func TestSavedRegressions(t *testing.T) {
+	for name, file := range map[string]string{
+		"a node that has just started is met across a fork": "forks-1798905731",
+		"a reload drops the insertion that undid a removal": "forks-1798931810",
+	} {
+		plan := saved(t, file)
+		for range testenv.Size(1, 100, 1000) {
+			if failure := playStrictly(plan); failure != nil {
+				t.Errorf("%s: %v", name, failure)
+			}
+			plan.Seed++ // another timing
 		}
 	}
 }

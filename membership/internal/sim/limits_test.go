@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ func TestMisjudgedSidesAreCounted(t *testing.T) {
 	}
 }
 
-// An operator's command during the merge of a fork can be lost or undone. Only a further rule could
+// An operator's command during a fork or its merge can be lost or undone. Only a further rule could
 // prevent that. The cluster must still converge, and a rule that lets only one side evict must avoid it.
 func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 	tests := []struct {
@@ -59,15 +60,75 @@ func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 				t.Errorf("got %v, and %d clusters that did not converge; want a violation of %v, and none", failures, stats.Unconverged, tt.broke)
 			}
 
-			plan := seeds.Family.Draw(tt.seed)
-			plan.Core.Quorum = len(plan.Hosts)/2 + 1
-			for _, rule := range []core.SplitBrain{core.MajorityStays, core.QuorumStays, core.OldestStays} {
-				plan.Core.SplitBrain = rule
-				if failure := playStrictly(plan); failure != nil {
-					t.Errorf("with rule %v instead of AnyStays: %v", rule, failure)
-				}
+			checkNeedsAFork(t, seeds.Family.Draw(tt.seed))
+		})
+	}
+}
+
+// These minimized plans show the same limit. They must pass without the operator's command.
+func TestViolationInAForkNeedsACommand(t *testing.T) {
+	tests := []struct {
+		name, file string
+		broke      sim.Invariant
+		command    sim.Verb
+	}{
+		// The node survives a reload by that update, and so restores its own exit, which the other side has collected.
+		{"a third ring updates a node that the other side forgets", "forks-1798932715", sim.NoReturn, sim.Update},
+		// The winning side has inserted the node again, so it discards its tables with the insertions.
+		{"a node on the losing side inserts the winners", "forks-1798934264", sim.NothingLost, sim.InsertAll},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			plan := timeViolation(t, saved(t, tt.file), tt.broke)
+			checkNeedsAFork(t, plan)
+
+			plan.Steps = slices.DeleteFunc(plan.Steps, func(s sim.Step) bool { return s.Do == tt.command })
+			if failure := playStrictly(plan); failure != nil {
+				t.Errorf("without the command %v: %v", tt.command, failure)
 			}
 		})
+	}
+}
+
+// A pod joins and leaves on one side of a partition. The other side knows no running pod of the first, so it
+// collects twice. The first side then reloads, and cannot tell whether a collected tombstone has superseded
+// the leave. Keeping it could put out a later run of that ID. The ring must still end with exactly the running pods.
+func TestLeaveIsForgottenEarlyAfterALongPartition(t *testing.T) {
+	timeViolation(t, saved(t, "database-1798943934"), sim.NothingLost)
+}
+
+// timeViolation returns the plan with the first timing in which it violates an invariant, and checks that the
+// cluster converges nevertheless. That is the saved timing, unless the protocol has changed since.
+func timeViolation(t *testing.T, plan sim.Plan, broke sim.Invariant) sim.Plan {
+	t.Helper()
+	const timings = 500
+	for range timings {
+		_, failure := sim.Play(plan, nil)
+		if failure == nil {
+			plan.Seed++
+			continue
+		}
+		if failure.Broke != broke {
+			t.Fatalf("got %v, want a violation of %v", failure, broke)
+		}
+		if !sim.Converges(plan) {
+			t.Errorf("the cluster does not converge after %v", failure)
+		}
+		return plan
+	}
+	t.Fatalf("none of %d timings violates %v", timings, broke)
+	return plan
+}
+
+// checkNeedsAFork checks that a plan keeps every invariant under the rules that let only one side evict.
+func checkNeedsAFork(t *testing.T, plan sim.Plan) {
+	t.Helper()
+	plan.Core.Quorum = len(plan.Hosts)/2 + 1
+	for _, rule := range []core.SplitBrain{core.MajorityStays, core.QuorumStays, core.OldestStays} {
+		plan.Core.SplitBrain = rule
+		if failure := playStrictly(plan); failure != nil {
+			t.Errorf("with rule %v instead of AnyStays: %v", rule, failure)
+		}
 	}
 }
 
