@@ -117,3 +117,6 @@ func weight(c *membership.Cluster, id string) int {
 	m, _ := c.Member(id)
 	return m.Weight
 }
+
+// settlesIn is the longest pause of a seed search, and the time for a redial after it.
+const settlesIn = 130 * time.Second

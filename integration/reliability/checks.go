@@ -40,7 +40,8 @@ var checks = []check{
 		shown:   "{transitions} transitions"},
 	{name: "membership-faults", alias: "nodes",
 		what:    "In-process clusters converge after faults, keep every confirmed change, and handle or report every cast",
-		command: long + "-run 'TestSeeds|TestSchedules' ./membership -long=moderate -first-schedule 2741000 -schedules 300",
+		command: long + "-run TestSeedsWithLongWork ./membership -long=moderate && " +
+			long + "-run 'TestSeeds|TestSchedules' ./membership/internal/scenario -long=moderate -first-schedule 2741000 -schedules 300",
 		shown:   "{seeds} fault schedules"},
 	{name: "pool-rollout",
 		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts of each of six kinds",

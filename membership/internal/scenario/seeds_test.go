@@ -1,4 +1,4 @@
-package membership_test
+package scenario_test
 
 import (
 	"fmt"
@@ -46,7 +46,7 @@ type program struct {
 }
 
 func (p *program) step() {
-	id := name(p.dice.IntN(5))
+	id := fmt.Sprint("n", 1+p.dice.IntN(5))
 	dead := slices.Contains(p.dead, id)
 	say := func(format string, args ...any) { p.did = append(p.did, fmt.Sprintf(format, args...)) }
 	switch n := p.dice.IntN(20); {
@@ -57,7 +57,7 @@ func (p *program) step() {
 		if p.weights[part] == 0 {
 			p.ok("remove", p.Node(id).Remove(p.Context(), part))
 		} else {
-			p.ok("update", p.Node(id).Update(p.Context(), node(part, p.weights[part])))
+			p.ok("update", p.Node(id).Update(p.Context(), membership.Node{ID: part, Addr: part + ":7022", Weight: p.weights[part]}))
 		}
 	case n < 15 && dead:
 		say("%s starts", id)
@@ -92,8 +92,8 @@ func (p *program) end() {
 	p.WaitAgree()
 	for _, c := range p.Nodes() {
 		for part, want := range p.weights {
-			if got := weight(c, part); got != want {
-				p.Errorf("%s gives %s the weight %d, and the last that was confirmed is %d", c.ID(), part, got, want)
+			if got, _ := c.Member(part); got.Weight != want {
+				p.Errorf("%s gives %s the weight %d, and the last that was confirmed is %d", c.ID(), part, got.Weight, want)
 			}
 		}
 		for _, e := range events(c, membership.Conflict) {

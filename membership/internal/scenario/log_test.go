@@ -1,4 +1,4 @@
-package membership_test
+package scenario_test
 
 import (
 	"log"
