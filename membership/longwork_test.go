@@ -18,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/internal/longwork"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -112,6 +113,7 @@ func TestSeedsWithLongWork(t *testing.T) {
 	seeds := testenv.Size(1, 10, 200)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			var links census
 			config := clustertest.Config{Seed: seed, Node: func(c *membership.Config) { seededByN1(c); links.watch(c) }}
 			bubble(t, config, 10, func(w *world) {

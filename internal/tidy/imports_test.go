@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -210,6 +211,48 @@ func TestCheckClock(t *testing.T) {
 				"hashring/a.go:3: time.NewTimer: pass the time",
 				"membership/internal/liveness/a.go:4: time.Now: pass the time",
 			},
+		},
+	})
+}
+
+// checkRandom finds the draws of nodes that the seed of a schedule cannot fix.
+func checkRandom(repo *tree) []string {
+	var findings []string
+	for _, s := range repo.sources {
+		module, _, _ := strings.Cut(s.name, "/")
+		if s.test || module != "membership" && module != "transport" {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if sel, ok := n.(*ast.SelectorExpr); ok && isName(sel.X, s.localName("math/rand/v2")) && drawsGlobally(sel.Sel.Name) {
+				findings = append(findings, s.at(sel.Pos(), "rand.%s: use %s/internal/random", sel.Sel.Name, module))
+			}
+			return true
+		})
+	}
+	return findings
+}
+
+// drawsGlobally reports whether a name of math/rand/v2 is neither a type nor a constructor.
+func drawsGlobally(name string) bool {
+	return !strings.HasPrefix(name, "New") && !slices.Contains([]string{"Rand", "Source", "PCG", "ChaCha8", "Zipf"}, name)
+}
+
+func TestCheckRandom(t *testing.T) {
+	const rand = "package a\nimport \"math/rand/v2\"\n"
+	check(checkRandom).run(t, []planted{
+		{
+			name: "generators, tests and commands",
+			tree: map[string]string{
+				"membership/a.go":      rand + "var r *rand.Rand = rand.New(rand.NewPCG(1, 2))",
+				"membership/a_test.go": rand + "var n = rand.N(2)",
+				"cmd/clusterluck/a.go": rand + "var n = rand.N(2)",
+			},
+		},
+		{
+			name:  "a node draws from the global source",
+			tree:  map[string]string{"membership/a.go": rand + "var n = rand.N(2)", "transport/a.go": rand + "var n = rand.Uint64()"},
+			wants: []string{"membership/a.go:3: rand.N: use membership/internal/random", "transport/a.go:3: rand.Uint64: use transport/internal/random"},
 		},
 	})
 }

@@ -43,6 +43,7 @@ var treeRules = []struct {
 	{"Go files parse", func(t *tree) []string { return t.broken }},
 	{"packages import what their rule allows", checkImports},
 	{"packages without a clock take the time as an argument", checkClock},
+	{"nodes do not draw from the global source of math/rand", checkRandom},
 	{"Go files and functions are short", checkSizes},
 	{"Go code is ASCII", checkASCII},
 	{"packages and exported names have doc comments", checkDocs},
@@ -198,7 +199,7 @@ func (s source) localName(importPath string) string {
 		if spec.Name != nil {
 			return spec.Name.Name
 		}
-		return path.Base(importPath)
+		return path.Base(strings.TrimSuffix(importPath, "/v2"))
 	}
 	return ""
 }

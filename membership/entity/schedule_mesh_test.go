@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/internal/longwork"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 )
 
 const (
@@ -32,6 +33,7 @@ func TestSchedulesAcrossTheMeshLimit(t *testing.T) {
 	for seed := uint64(first); seed < first+testenv.Size[uint64](1, 11, 200); seed++ {
 		v := scheduleVariants[seed%uint64(len(scheduleVariants))]
 		t.Run(fmt.Sprintf("%s,%s,seed=%d", v.model, v.mode, seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			synctest.Test(t, func(t *testing.T) {
 				s := newSchedule(t, seed, v)
 				s.mesh = &meshSwing{s: s}

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -80,6 +81,7 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		shape := replicaShapes[seed%uint64(len(replicaShapes))]
 		t.Run(fmt.Sprintf("%s,replicas=%d,seed=%d", shape.network, shape.replicas, seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			t.Cleanup(func() {
 				if t.Failed() {
 					t.Logf("replay: go test ./membership/entity -run SchedulesWithoutFaults -schedule %d -queue %s -count 20", seed, pathOf(t, seed))

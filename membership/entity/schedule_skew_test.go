@@ -12,6 +12,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 )
 
 const (
@@ -39,6 +40,7 @@ func TestSchedulesOfSkewedLoadsAreNearlyIdeal(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		shape := skews[seed%uint64(len(skews))]
 		t.Run(fmt.Sprintf("%s,seed=%d", shape, seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			r := rand.New(rand.NewPCG(seed, 3))
 			l := &skewedLoad{rand: r, slots: []int{2, 4, 8}[r.IntN(3)], hosts: make(map[string][]*skewedKey)}
 			k := entity.Kind[account]{MaxDeliveries: l.slots, Handlers: []entity.Handler[account]{entity.Handle(runSkewed, l.handle)}}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 )
 
 // hostPatience is the documented time for which a draining host lets a handler wait for a host.
@@ -76,6 +77,7 @@ func TestSchedulesOfStopsChargeNoJobForAMissingHost(t *testing.T) {
 		}
 
 		t.Run(fmt.Sprintf("%s,inTime=%v,seed=%d", way.name, inTime, seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			withShop(t, storeMode, []string{"n1/order", "n2/price"}, func(t *testing.T, s *shop) {
 				s.readPrice.Store(&way.read)
 				began := time.Now()

@@ -24,6 +24,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -101,8 +102,8 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // Every third schedule also has pauses, partitions and hung handlers, and with a store, crashes
 // and failed commits. [schedule.guarantees] lists the failures that each variant may show.
 //
-// The seed determines the configuration and the random choices, but not the
-// order in which goroutines run, so repeat a failed seed with -count.
+// The seed determines the configuration and the random choices of the test and of the nodes, but not
+// the order in which goroutines run, so repeat a failed seed with -count.
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
 	if *scheduleSeed == 0 && *schedules == 0 && first == 1 {
@@ -116,6 +117,7 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		v := scheduleVariants[seed%uint64(len(scheduleVariants))]
 		t.Run(fmt.Sprintf("%s,%s,seed=%d", v.model, v.mode, seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			synctest.Test(t, func(t *testing.T) {
 				s := newSchedule(t, seed, v)
 				s.run()

@@ -5,12 +5,12 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/membership/internal/roster"
 )
 
@@ -85,7 +85,7 @@ func (r *registration) update(ctx context.Context, change func(_ *roster.Record,
 			r.latest.Store(&record)
 			return record, nil
 		}
-		if !errors.Is(err, entity.ErrConflict) || !sleep(ctx, rand.N(limit)) {
+		if !errors.Is(err, entity.ErrConflict) || !sleep(ctx, random.N(limit)) {
 			return roster.Record{}, fmt.Errorf("write the list of replicas: %w%.0w", err, entity.ErrStore)
 		}
 	}

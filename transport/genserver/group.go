@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/random"
 )
 
 // A Strategy determines which children a supervisor restarts when one of them needs a
@@ -200,7 +200,7 @@ func (g Group) delay(failures int) time.Duration {
 	for ; failures > 1 && d < g.Backoff.Max; failures-- {
 		d = min(saturatingAdd(d, d), g.Backoff.Max)
 	}
-	return d - rand.N(d/2+1)
+	return d - random.UpTo(d/2)
 }
 
 // saturatingAdd adds two non-negative durations, and returns the maximum on overflow.

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // A Resolver performs DNS lookups, and must honor its context. [net.Resolver] implements it.
@@ -70,7 +72,7 @@ func (c Config) withDefaults() Config {
 		c.Interfaces = net.InterfaceAddrs
 	}
 	if c.Rand == nil {
-		c.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
+		c.Rand = random.New()
 	}
 	return c
 }

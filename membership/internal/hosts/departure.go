@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -28,7 +28,7 @@ type Departure struct {
 // NewDeparture returns the departure of the members with the given IDs. With discard, it
 // proceeds even if states are lost.
 func NewDeparture(p Peers, ids []string, discard bool) Departure {
-	return Departure{peers: p, ids: ids, discard: discard, hold: rand.Uint64()}
+	return Departure{peers: p, ids: ids, discard: discard, hold: random.Uint64()}
 }
 
 // HoldID returns the ID of the holds that d puts on its members.

@@ -17,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -36,8 +37,8 @@ const (
 
 // Members and a client cast, call and broadcast, while any member, including the only seed, stops,
 // moves, leaves, is replaced or is cut off. Each schedule draws its deployment, and no operator repairs
-// a split. The checks use only the public API. A seed fixes the test's random choices, but not those
-// of the nodes.
+// a split. The checks use only the public API. A seed fixes the random choices of the test and of
+// the nodes, but not the order in which goroutines run.
 func TestSchedules(t *testing.T) {
 	count := *scheduleCount
 	if count == 0 {
@@ -48,6 +49,7 @@ func TestSchedules(t *testing.T) {
 	}
 	for seed := *firstSchedule; seed < *firstSchedule+count; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			s := newSchedule(t, seed)
 			defer func() {
 				if t.Failed() {

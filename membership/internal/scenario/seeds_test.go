@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 )
 
 // Five nodes with disks change the ring under crashes, restarts, partitions and packet
@@ -20,6 +21,7 @@ func TestSeeds(t *testing.T) {
 	seeds := testenv.Size(2, 10, 500)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			randomtest.Fix(t, seed)
 			a := newAudience(t)
 			bubble(t, clustertest.Config{Seed: seed, Node: a.configure}, 5, func(w *world) {
 				p := &program{world: w, dice: rand.New(rand.NewPCG(seed, 0)), weights: make(map[string]int)}

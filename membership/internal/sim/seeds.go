@@ -2,12 +2,13 @@ package sim
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // Seeds runs the plans of a range of seeds in parallel.
@@ -21,7 +22,7 @@ type Seeds struct {
 
 // NewRange returns a random first seed. It is above the small seeds that tests use, and
 // exact as a JSON number.
-func NewRange() uint64 { return 1e9 + rand.Uint64N(1e12) }
+func NewRange() uint64 { return 1e9 + uint64(random.N[int64](1e12)) }
 
 // Run executes the plans of all seeds. The failures are sorted by seed.
 func (s *Seeds) Run() (stats Stats, failures []*Failure) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -168,7 +168,7 @@ func askReader(ctx context.Context, r *route.Router, ask func(Client) error) err
 // readersOf returns the hosts in store mode: the local one, and then the others in random order.
 func readersOf(p *route.Placement) []string {
 	ids := slices.DeleteFunc(slices.Collect(maps.Keys(p.Hosts)), func(id string) bool { return !p.Hosts[id].Instance.Stored() })
-	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	random.Shuffle(ids)
 	if i := slices.IndexFunc(ids, func(id string) bool { return p.Hosts[id].Local() }); i > 0 {
 		ids[0], ids[i] = ids[i], ids[0]
 	}

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"math/rand/v2"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // Occurrences tells apart the occurrences of a key's alarms that are due at the same time, so that
@@ -60,7 +60,7 @@ type Cause struct {
 
 func (c Cause) salt() uint64 {
 	if c.ID == "" {
-		return rand.Uint64() | 1
+		return random.Uint64() | 1
 	}
 	sum := sha256.Sum256([]byte(c.ID))
 	return binary.BigEndian.Uint64(sum[:]) | 1

@@ -2,8 +2,9 @@ package flow
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // PollMax is the longest delay between attempts while calls may be waiting.
@@ -18,7 +19,7 @@ type Backoff time.Duration
 func (b *Backoff) Wait(ctx context.Context, limit time.Duration, wake <-chan struct{}) bool {
 	d := min(max(2*time.Duration(*b), time.Millisecond), limit)
 	*b = Backoff(d)
-	t := time.NewTimer(d/2 + rand.N(d/2))
+	t := time.NewTimer(d/2 + random.N(d/2))
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -4,12 +4,12 @@ import (
 	"container/list"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -139,7 +139,7 @@ func (g *Gate) Forfeit(ticket uint64) {
 // AwaitTurn waits for a turn on behalf of a sender on this host, and returns its ticket. It returns 0 if ctx
 // ends first, or the key is invalid.
 func (g *Gate) AwaitTurn(ctx context.Context, key string, urgent bool) (ticket uint64) {
-	ticket = rand.Uint64() | 1
+	ticket = random.Uint64() | 1
 	granted, err := g.Request(key, ticket, urgent)
 	if err != nil { // the delivery reports it
 		return 0

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -411,4 +411,4 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // jitter lengthens d by up to a quarter, so that hosts which start together do not stay in step.
-func jitter(d time.Duration) time.Duration { return d + rand.N(d/4) }
+func jitter(d time.Duration) time.Duration { return d + random.N(d/4) }

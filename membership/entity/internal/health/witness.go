@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -145,7 +145,7 @@ func (w *witness) peers() (ids []string) {
 // sample returns up to sampleSize peers at random. They begin with first, if that is a peer.
 func (w *witness) sample(first string) []string {
 	ids := w.peers()
-	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	random.Shuffle(ids)
 	if i := slices.Index(ids, first); i > 0 {
 		ids[0], ids[i] = ids[i], ids[0]
 	}

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -147,7 +147,7 @@ func (s *Switch) refresh(ctx context.Context) {
 		return
 	}
 	if ids := otherHosts(s.Router.Placement()); len(ids) > 0 {
-		s.learn(ctx, []string{ids[rand.N(len(ids))]})
+		s.learn(ctx, []string{ids[random.N(len(ids))]})
 	}
 }
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -162,7 +162,7 @@ func NewMessageID() string { return NewMessageIDAt(time.Now()) }
 
 // NewMessageIDAt is like [NewMessageID] for a message whose age counts from the given time.
 func NewMessageIDAt(t time.Time) string {
-	return fmt.Sprintf("%012x%04x%016x", uint64(t.UnixMilli())&(1<<48-1), rand.Uint32()>>16, rand.Uint64())
+	return fmt.Sprintf("%012x%04x%016x", uint64(t.UnixMilli())&(1<<48-1), random.Uint64()>>48, random.Uint64())
 }
 
 // MessageTime returns the time at which [NewMessageID] made id, or the zero time if it did not.

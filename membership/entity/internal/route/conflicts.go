@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -54,7 +54,7 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	}
 
 	select {
-	case <-time.After(min(pause/2+rand.N(pause/2), spare)):
+	case <-time.After(min(pause/2+random.N(pause/2), spare)):
 	case <-ctx.Done():
 	}
 	return true

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -40,7 +40,7 @@ func (c *call) runNested(ctx context.Context) ([]byte, error) {
 	if !bounded || spread <= 0 {
 		return run[[]byte](ctx, c)
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-rand.N(spread)))
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-random.N(spread)))
 	defer cancel()
 	c.exceeded = "the calling handler is near its deadline or Kind.Timeout, as when two handlers read each other's keys"
 	return run[[]byte](ctx, c)

@@ -3,9 +3,10 @@ package route
 import (
 	"container/list"
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // This file orders the calls that wait while a separated replica runs a job of their key.
@@ -51,7 +52,7 @@ func (c *call) awaitHold(ctx context.Context) {
 		c.place = held.refuse(c.key, c.place)
 	}
 
-	timer := time.NewTimer(heldPoll/2 + rand.N(heldPoll/2))
+	timer := time.NewTimer(heldPoll/2 + random.N(heldPoll/2))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

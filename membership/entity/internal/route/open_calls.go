@@ -1,12 +1,12 @@
 package route
 
 import (
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // openCalls numbers the calls of a router, and tracks those that are still making attempts. An
@@ -30,7 +30,7 @@ func (o *openCalls) attempt(key string, inv *protocol.Invocation) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.byKey == nil {
-		o.client = rand.Uint64() | 1 // 0 means no client
+		o.client = random.Uint64() | 1 // 0 means no client
 		o.byKey = make(map[string][]uint64)
 	}
 	if first {

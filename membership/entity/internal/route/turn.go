@@ -3,10 +3,10 @@ package route
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -28,7 +28,7 @@ func (r *Router) AwaitTurn(ctx context.Context, key string, urgent bool) (ticket
 	asking, stop := r.whileOwner(ctx, key, owner.ID, abandonAfter, 0)
 	defer stop()
 
-	ticket = rand.Uint64() | 1
+	ticket = random.Uint64() | 1
 	err := r.requestTurn(asking, owner, protocol.TurnRequest{Key: []byte(key), Ticket: ticket, Urgent: urgent})
 	switch {
 	case err == nil:

@@ -8,9 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // MaxPause is the longest pause of [Repeat] between two attempts.
@@ -90,6 +91,6 @@ func Repeat(ctx context.Context, transient func(error) bool, f func() error) err
 		}
 		last = err
 		// The pause does not grow, or a process that has waited would lose to those that have not.
-		time.Sleep(rand.N(MaxPause))
+		time.Sleep(random.N(MaxPause))
 	}
 }

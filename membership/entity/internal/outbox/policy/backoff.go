@@ -1,10 +1,10 @@
 package policy
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 // This file has the delays of both modes. Other code derives its limits from them.
@@ -65,7 +65,7 @@ func (b *Backoff) AtLimit() bool { return b.delay == maxMemoryDelay }
 func (b *Backoff) Restart() { b.delay = 0 }
 
 // Jitter lengthens a delay by up to a quarter, so that rows which fail together do not return together.
-func Jitter(delay time.Duration) time.Duration { return delay + rand.N(delay/jitterDivisor+1) }
+func Jitter(delay time.Duration) time.Duration { return delay + random.N(delay/jitterDivisor+1) }
 
 // PostponedDelay returns the delay for a handler that has asked for one. Its jitter is at most 30
 // seconds, because the handler knows when it can succeed.

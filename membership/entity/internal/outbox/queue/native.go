@@ -2,12 +2,12 @@ package queue
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
 const (
@@ -57,7 +57,7 @@ type lap struct {
 func newRound(kind string, t store.QueueTable, arcs []store.Arc) *round {
 	return &round{
 		kind: kind, table: t, arcs: arcs,
-		cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true},
+		cursor: random.N[int64](store.MaxPosition), lap: lap{occupied: true, repeat: true},
 	}
 }
 
