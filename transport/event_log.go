@@ -17,6 +17,9 @@ const serverFull EventKind = -1
 // streamsFull is another such event: a request or reply to Node has waited for a stream slot.
 const streamsFull EventKind = -2
 
+// repliesCut is another: a connection to Node is closing, although Count long replies have not been sent.
+const repliesCut EventKind = -3
+
 // describeEvent returns the level and the message with which e is logged.
 func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 	switch {
@@ -24,6 +27,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 		return slog.LevelWarn, "a server is full, and delays the casts of its senders"
 	case e.Kind == streamsFull:
 		return slog.LevelWarn, "a connection has reached its limit on streams, and further ones wait"
+	case e.Kind == repliesCut:
+		return slog.LevelWarn, "large replies were cut off, because their connection did not close in time"
 	case e.Kind == GaveUp:
 		return slog.LevelWarn, "stopped redialing after too many failed attempts"
 	case e.Kind == DialFailed && isTLSRejection(e.Err) && k.local.Keys == nil:
@@ -78,7 +83,7 @@ func (k *Kernel) logEvent(e *Event) {
 			args = append(args, name, value)
 		}
 	}
-	if level >= slog.LevelWarn && e.Kind != serverFull && e.Kind != streamsFull {
+	if level >= slog.LevelWarn && e.Kind > 0 {
 		add("event", e.Kind.String()) // so that a search for the kind finds the line
 	}
 	add("server", e.Server)
@@ -87,7 +92,7 @@ func (k *Kernel) logEvent(e *Event) {
 	add("reason", e.Reason)
 	switch {
 	case e.Count == 0:
-	case e.Kind == Dropped, e.Kind == Unconfirmed, e.Kind == Lost:
+	case e.Kind == Dropped, e.Kind == Unconfirmed, e.Kind == Lost, e.Kind == repliesCut:
 		args = append(args, "count", failurelog.Count(e.Count))
 	default:
 		args = append(args, "count", e.Count)

@@ -114,8 +114,8 @@ func (l *link) endNow() {
 	}
 }
 
-// finishWork waits until the long casts that were sent have arrived. Unless a node is
-// shutting down, it also waits for calls and streams to finish.
+// finishWork waits until the long casts that were sent have arrived, and the long replies have
+// been sent. Unless a node is shutting down, it also waits for calls and streams to finish.
 func (l *link) finishWork(code string, timer *time.Timer) {
 	if code != codeClosing {
 		l.until(l.calls.ended(), timer)
@@ -123,6 +123,10 @@ func (l *link) finishWork(code string, timer *time.Timer) {
 		l.until(l.ins.ended(), timer)
 	}
 	l.until(l.outs.arrived(), timer)
+
+	if n := l.outs.unsentReplies(); n > 0 && !l.isGone() {
+		l.k.logs.report(nil, Event{Kind: repliesCut, Time: time.Now(), Node: l.about.ID, Count: uint64(n)})
+	}
 }
 
 // until waits until done is closed, the link ends, or the timer fires.

@@ -3,12 +3,16 @@ package transport_test
 import (
 	"context"
 	"errors"
+	"io"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
+	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // A node that sends GOAWAY and then goes silent must neither block its restarted process from connecting nor delay the peer's
@@ -159,6 +163,78 @@ func TestCastsThatCrossAGoAwayAreConfirmed(t *testing.T) {
 		}
 		if got, lost := box.bodies(), w.seen("b", transport.Unconfirmed); len(got) != 1 || len(lost) > 0 {
 			w.t.Errorf("%d casts arrived and %d were unconfirmed, want 1 and 0", len(got), len(lost))
+		}
+	})
+}
+
+// A holder passes each call to the test, which answers it.
+type holder struct {
+	baseService
+	calls chan transport.CallRef
+}
+
+func (h holder) Deliver(d *transport.Delivery) bool {
+	h.calls <- d.Call
+	return true
+}
+
+// withOpenCall runs test while b holds a call from a, on a path with the given buffer. result waits for the call.
+func withOpenCall(t *testing.T, buffer int, test func(w *world, b *transport.Kernel, call transport.CallRef, result func() error)) {
+	pair(t, func(w *world, a, b *transport.Kernel) {
+		w.net.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: time.Millisecond, Buffer: buffer})
+		h, errs := holder{calls: make(chan transport.CallRef, 1)}, make(chan error, 1)
+		b.Register("holder", h)
+		go func() {
+			_, err := a.Call(w.t.Context(), "b", "holder", body("x"))
+			errs <- err
+		}()
+		test(w, b, <-h.calls, func() error { return <-errs })
+	})
+}
+
+func TestCloseSendsTheLastReply(t *testing.T) {
+	for _, buffer := range []int{64 << 10, 4 << 20} {
+		for _, size := range []int{wire.BodyMax, wire.BodyMax + 1, 2 << 20} {
+			withOpenCall(t, buffer, func(w *world, b *transport.Kernel, call transport.CallRef, result func() error) {
+				call.Reply(make([]byte, size))
+				b.Close()
+				if err := result(); err != nil {
+					w.t.Errorf("a reply of %d bytes, with a buffer of %d: %v", size, buffer, err)
+				}
+			})
+		}
+	}
+}
+
+func TestCloseSendsAReplyButDoesNotWaitForItsStream(t *testing.T) {
+	withOpenCall(t, 4<<20, func(w *world, b *transport.Kernel, call transport.CallRef, result func() error) {
+		endless, writer := io.Pipe()
+		defer writer.Close()
+		call.ReplyStream([]byte("header"), endless)
+		began := time.Now()
+		b.Close()
+		if err, took := result(), time.Since(began); err != nil || took > 100*time.Millisecond {
+			w.t.Errorf("the call ended with %v, and Close took %v", err, took)
+		}
+	})
+}
+
+func TestCloseLogsTheRepliesThatItCutsOff(t *testing.T) {
+	bubble(t, func(w *world) {
+		var log strings.Builder
+		a := w.start("a", nil)
+		b := w.start("b", func(c *transport.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		w.connect(a, "b")
+		h := holder{calls: make(chan transport.CallRef, 1)}
+		b.Register("holder", h)
+		go a.Call(w.t.Context(), "b", "holder", body("x"))
+		call := <-h.calls
+
+		w.net.Hold("b", "a")
+		call.Reply(make([]byte, 8<<20))
+		b.Close()
+		if !strings.Contains(log.String(), `did not close in time" node=a count=1`) {
+			w.t.Errorf("the log lacks the reply:\n%s", &log)
 		}
 	})
 }

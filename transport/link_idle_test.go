@@ -184,8 +184,11 @@ func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 			}
 		}, true},
 		{"a cast", func(w *world, a *transport.Kernel) { a.Cast(w.t.Context(), "b", "box", body("x")) }, true},
-		{"news", func(w *world, a *transport.Kernel) {
+		{"a cast that is not queued", func(w *world, a *transport.Kernel) {
 			a.Cast(w.t.Context(), "b", "box", transport.Message{Body: []byte("x"), NoQueue: true})
+		}, true},
+		{"news", func(w *world, a *transport.Kernel) {
+			a.Cast(w.t.Context(), "b", "news", transport.Message{Body: []byte("x"), NoQueue: true})
 		}, false},
 		{"a monitor", func(_ *world, a *transport.Kernel) { a.Monitor("b", "box", func(error) {}) }, true},
 		{"nothing", func(*world, *transport.Kernel) {}, false},
@@ -193,7 +196,7 @@ func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(w *world) {
-				quiet := func(c *transport.Config) { c.QuietIdle = true }
+				quiet := func(c *transport.Config) { c.QuietIdle, c.BestEffort = true, []string{"news"} }
 				a, b := w.start("a", quiet), w.start("b", quiet)
 				w.connect(a, "b")
 				record(w, b, "box", -1)
@@ -213,6 +216,27 @@ func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The peer has acknowledged every cast, so only the sender that waits for credit depends on it.
+func TestQuietLinkIsPingedWhileASenderIsBlocked(t *testing.T) {
+	bubble(t, func(w *world) {
+		quiet := func(c *transport.Config) { c.QuietIdle = true }
+		a, b := w.start("a", quiet), w.start("b", quiet)
+		w.connect(a, "b")
+		record(w, b, "box", 0)
+		go func() {
+			for m := (transport.Message{Body: make([]byte, 60_000), NoQueue: true}); a.Cast(w.t.Context(), "b", "box", m) == nil; {
+			}
+		}()
+		elapse(time.Minute)
+
+		w.net.Cut("a", "b")
+		elapse(20 * time.Second)
+		if len(w.seen("a", transport.LinkDown)) != 1 {
+			w.t.Error("the link to the silent node is still up")
+		}
+	})
 }
 
 // An idle link frees its call table, but must still discard late replies to earlier calls.

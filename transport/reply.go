@@ -53,7 +53,7 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader, buffered bool) 
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 	owed := owedFor(body, stream)
 	most := max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)
-	ctx, ok := l.outs.beginReply(corr, owed, most)
+	ctx, ok := l.outs.beginReply(corr, stream != nil, owed, most)
 	if !ok {
 		l.answerError(corr, codeRepliesFull, errRepliesFull.Error(), nil)
 		return errRepliesFull

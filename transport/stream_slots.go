@@ -14,16 +14,22 @@ type outStreams struct {
 	mu      sync.Mutex
 	byID    map[uint64]*outStream
 	last    uint64
-	used    [slotKinds]int16              // number of streams in byID
-	owed    int64                         // bytes that this node retains for long replies
-	replies map[uint64]context.CancelFunc // abandons those replies, by correlation ID
+	used    [slotKinds]int16     // number of streams in byID
+	owed    int64                // bytes that this node retains for long replies
+	replies map[uint64]longReply // by correlation ID
 	err     error
-	done    cond // signaled when no long cast is in flight
+	done    cond // signaled when no long cast or reply is in flight
 	none    cond // signaled when no stream is open
 
 	// freed wakes one waiter of a class for each slot that the class can use. A channel is
 	// added when its class reaches the limit, and is closed when the link fails.
 	freed map[streamClass]chan struct{}
+}
+
+// A longReply is a reply that is being sent in the background.
+type longReply struct {
+	cancel   context.CancelFunc // abandons it
+	streamed bool               // it is sent once its stream is open
 }
 
 // A slotKind selects the limit for a new stream. Replies have their own limits, because they could
@@ -160,7 +166,7 @@ func (s *outStreams) remove(sid uint64) {
 
 // beginReply counts n bytes as retained for the reply to a call, until endReply. It returns a context
 // that ends if the caller cancels, or false if the total would exceed most.
-func (s *outStreams) beginReply(corr uint64, n, most int) (context.Context, bool) {
+func (s *outStreams) beginReply(corr uint64, streamed bool, n, most int) (context.Context, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.owed+int64(n) > int64(most) {
@@ -169,10 +175,10 @@ func (s *outStreams) beginReply(corr uint64, n, most int) (context.Context, bool
 	s.owed += int64(n)
 
 	if s.replies == nil {
-		s.replies = make(map[uint64]context.CancelFunc)
+		s.replies = make(map[uint64]longReply)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.replies[corr] = cancel
+	s.replies[corr] = longReply{cancel, streamed}
 	return ctx, true
 }
 
@@ -185,15 +191,38 @@ func (s *outStreams) endReply(corr uint64, n int) {
 	if len(s.replies) == 0 {
 		s.replies = nil
 	}
+	s.signalDone()
 }
 
 // cancelReply abandons the long reply to a call, if it is waiting or being sent.
 func (s *outStreams) cancelReply(corr uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cancel := s.replies[corr]; cancel != nil {
-		cancel()
+	if reply, ok := s.replies[corr]; ok {
+		reply.cancel()
 	}
+}
+
+// unsentReplies returns the number of long replies that have yet to be sent.
+func (s *outStreams) unsentReplies() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.replies)
+}
+
+// isSendingReply reports whether a long reply will be sent without further action of a program. One
+// that waits for the slot of a stream will not, because a stream may stay open indefinitely. s is locked.
+func (s *outStreams) isSendingReply() bool {
+	if s.err != nil {
+		return false
+	}
+	hasSlot := s.used[slotReplyStream] < slotLimits[slotReplyStream].most
+	for _, reply := range s.replies {
+		if !reply.streamed || hasSlot {
+			return true
+		}
+	}
+	return false
 }
 
 // signalDone signals none and done if their conditions hold. s is locked.
@@ -204,6 +233,9 @@ func (s *outStreams) signalDone() {
 	if s.done.next == nil { // no waiter, so skip the search
 		return
 	}
+	if s.isSendingReply() {
+		return
+	}
 	for _, o := range s.byID {
 		if o.castTo != "" {
 			return
@@ -212,8 +244,8 @@ func (s *outStreams) signalDone() {
 	s.done.broadcast()
 }
 
-// arrived returns a channel that is closed once the peer has confirmed all long casts,
-// or the link has failed.
+// arrived returns a channel that is closed once the peer has confirmed all long casts and
+// the long replies have been sent, or the link has failed.
 func (s *outStreams) arrived() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -95,3 +95,17 @@ func TestSlotLimitsAddUpToThePeersLimit(t *testing.T) {
 		t.Errorf("the limits add up to %d, want %d", sum, streamsMax)
 	}
 }
+
+// Streams may stay open indefinitely, so a reply that waits for the slot of one must not delay Close.
+func TestOnlyRepliesThatCanProceedAreAwaited(t *testing.T) {
+	for _, tt := range []struct{ streamed, full, want bool }{{false, false, true}, {false, true, true}, {true, false, true}, {true, true, false}} {
+		var s outStreams
+		if tt.full {
+			fill(&s, streamClass{kind: slotReplyStream})
+		}
+		s.beginReply(1, tt.streamed, 1, 1)
+		if got := s.isSendingReply(); got != tt.want {
+			t.Errorf("%+v: isSendingReply = %t", tt, got)
+		}
+	}
+}

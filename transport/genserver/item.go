@@ -13,6 +13,14 @@ type item struct {
 	timer bool // from SendAfter or Every
 }
 
+// isCast reports whether it is a cast from a sender.
+func (it *item) isCast() bool {
+	return it.kind == toHandler && (it.req == nil || it.req.kind != ofCall)
+}
+
+// isRemote reports whether it has arrived on a connection.
+func (it *item) isRemote() bool { return it.from != nil && it.from.link != transport.LinkID{} }
+
 // release drops the encoded value of a finished message. Payloads are allocated in chunks,
 // so it would otherwise retain its read buffer until the whole chunk is unreachable.
 func (it *item) release() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/internal/failurelog"
 )
 
@@ -35,7 +36,7 @@ func (ep *endpoint) reportPanic(message string, value any, stack []byte) {
 }
 
 // logFailedCast logs the error of a cast or a timer message. It omits the error of a handler that
-// has only noticed the end of its incarnation.
+// has only noticed the end of its incarnation, which logs the number of such casts.
 func (s *Server) logFailedCast(event, from string, err error) {
 	log := failureLogger(s.ep.k)
 	if !log.Enabled(context.Background(), slog.LevelWarn) {
@@ -48,14 +49,58 @@ func (s *Server) logFailedCast(event, from string, err error) {
 	log.Warn("cast failed", "server", Label(s.ep.name), "event", event, "from", from, "err", text)
 }
 
-// logLostCast logs a local cast that left the mailbox unhandled. The kernels log remote ones.
-func (ep *endpoint) logLostCast(event string, why error) {
+// logLostCasts logs n local casts that left the mailbox unhandled.
+func (ep *endpoint) logLostCasts(event string, why error, n int) {
 	log := failureLogger(ep.k)
 	if !log.Enabled(context.Background(), slog.LevelWarn) {
 		return
 	}
 	code, _, _ := describe(why)
-	log.Warn("local casts were dropped", "server", Label(ep.name), "event", event, "reason", code, "count", failurelog.Count(1))
+	log.Warn("local casts were dropped", "server", Label(ep.name), "event", event, "reason", code, "count", failurelog.Count(n))
+}
+
+// logDiscarded logs the casts that were waiting when the endpoint ended: those among its last items, and
+// the given number in the kernel's backlogs.
+func (ep *endpoint) logDiscarded(items []item, claimed int) {
+	local, remote := make(map[string]int), claimed
+	for i := range items {
+		switch it := &items[i]; {
+		case !it.isCast():
+		case it.isRemote():
+			remote++
+		default:
+			local[it.event]++
+		}
+	}
+
+	for event, n := range local {
+		ep.logLostCasts(event, transport.ErrNoServer, n)
+	}
+	ep.logUnfinished("queued casts of other nodes were discarded, because their server has ended", remote)
+}
+
+// logLateStop logs the calls and the running handler of s, which Stop is about to kill. The end of s
+// logs its other casts.
+func (ep *endpoint) logLateStop(s *Server) {
+	n := 0
+	ep.mu.Lock()
+	if ep.inc == s {
+		for range ep.calls.all {
+			n++
+		}
+		if ep.box.isHandlingCast() {
+			n++
+		}
+	}
+	ep.mu.Unlock()
+	ep.logUnfinished("requests were canceled, because their server did not stop in time", n)
+}
+
+// logUnfinished logs n requests that the end of a server has cut short, unless n is zero.
+func (ep *endpoint) logUnfinished(message string, n int) {
+	if n > 0 {
+		failureLogger(ep.k).Warn(message, "server", Label(ep.name), "count", failurelog.Count(n))
+	}
 }
 
 // logFailure logs an error of the server's life cycle.

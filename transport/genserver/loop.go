@@ -64,7 +64,7 @@ func (s *Server) next() bool {
 			ep.mu.Unlock()
 			return true
 		}
-		if ep.isDrained() {
+		if ep.isDrained() && !s.awaitsAsyncsLocked() {
 			ep.mu.Unlock()
 			return false
 		}
@@ -94,7 +94,8 @@ func (s *Server) account() {
 	s.ep.stats.Handled += s.handled
 	s.ep.stats.Failed += s.failed
 	s.ep.stats.Expired += s.expired
-	s.handled, s.failed, s.expired = 0, 0, 0
+	s.ep.finishedCasts += s.casts
+	s.handled, s.failed, s.expired, s.casts = 0, 0, 0, 0
 }
 
 // accountCalls records which calls were deferred, and which have ended. ep is locked.
@@ -163,6 +164,7 @@ func (s *Server) handle(it *item) {
 	s.handled++
 	from := &s.sender
 	*from = s.self
+	from.timer = it.timer
 	ctx := s.root
 	if r != nil {
 		r.root, ctx = s.root, r
@@ -212,6 +214,9 @@ func (s *Server) conclude(it *item, value any, err error) {
 	r := it.req
 	switch {
 	case r == nil || r.kind != ofCall:
+		if !it.timer {
+			s.casts++
+		}
 		if err != nil && err != Later {
 			s.failed++
 			s.logFailedCast(it.event, s.sender.node, err)

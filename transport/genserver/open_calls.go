@@ -66,8 +66,8 @@ func (c *openCalls) takeStarted(claimed []*request) []*request {
 
 // all yields the open calls.
 func (c *openCalls) all(yield func(*request) bool) {
-	for r := range c.box.requests {
-		if r.isOpen() && !yield(r) {
+	for it := range c.box.items {
+		if it.req.isOpen() && !yield(it.req) {
 			return
 		}
 	}

@@ -39,13 +39,19 @@ func (f From) answer(rep any, err error) error {
 // Because fn runs concurrently with the server's handlers, it must not access the
 // server's state. A panic in fn fails the call and crashes the server, like a panic in
 // a handler.
+//
+// Async works for casts too. [Server.Stop] waits for fn as it does for a call without a
+// deadline: until the kernel's call timeout after fn began. It then cancels the context of
+// fn, and logs that. It does not wait if the message is from [Server.SendAfter] or [Server.Every].
 func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context) (Rep, error)) (Rep, error) {
 	ctx = Detach(ctx)
 	from.cast.beginAsync()
 	event := from.castEvent()
+	function := from.beginAsyncCast()
 	go func() {
 		ended := false
 		defer func() {
+			from.endAsyncCast(function) // first, so that a crash does not count it as canceled
 			if !ended {
 				value := recover()
 				if from.call == nil {

@@ -24,6 +24,7 @@ type Server struct {
 	halting  chan struct{} // non-nil while a halt is pending; closed when it completes. Guarded by ep.mu
 	why      error         // the reason that the incarnation ended; nil until then. Guarded by ep.mu
 	notified bool          // the monitors have been notified. Guarded by ep.mu
+	asyncs   *asyncCasts   // nil until it is needed. Guarded by ep.mu
 	gone     chan struct{} // closed when the OnStop functions have run
 	life     context.Context
 	endLife  context.CancelFunc // cancels life; a supervisor then kills its children instead of draining them
@@ -46,6 +47,7 @@ type Server struct {
 	handled  uint64
 	failed   uint64
 	expired  uint64
+	casts    uint64
 	running  string   // event of the running handler
 	cast     *outcome // of the intercepted cast whose handler runs
 	reply    payload  // reused buffer for the encoded reply

@@ -49,7 +49,7 @@ func (s *Server) tick(d, every time.Duration, event string, value any) (stop fun
 	}
 }
 
-// fire queues a tick, unless one is queued already or the server is stopping with no open calls.
+// fire queues a tick, unless one is queued already or the server is stopping with nothing to wait for.
 func (t *ticker) fire() {
 	s := t.s
 	s.mu.Lock()
@@ -66,8 +66,9 @@ func (t *ticker) fire() {
 	}
 	ep := s.ep
 	ep.mu.Lock()
-	if ep.inc != s || ep.draining && ep.calls.isEmpty() {
+	if ep.inc != s || ep.draining && ep.calls.isEmpty() && s.asyncWaitLocked() <= 0 {
 		ep.mu.Unlock()
+		t.waits.Store(false) // a queued cast may yet start a function that needs the next tick
 		return
 	}
 	wake := ep.box.put(laneNormal, item{event: t.event, value: t, kind: toTick})

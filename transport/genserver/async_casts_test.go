@@ -1,0 +1,194 @@
+package genserver_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// slowWorker returns an init function whose events "sleep" and "async" work for the requested time, and
+// count the requests that finish.
+func slowWorker(finished *atomic.Int32) func(context.Context, *genserver.Server) error {
+	work := func(ctx context.Context, d time.Duration) (bool, error) {
+		select {
+		case <-time.After(d):
+			finished.Add(1)
+		case <-ctx.Done():
+		}
+		return true, ctx.Err()
+	}
+	return func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "sleep", func(ctx context.Context, _ genserver.From, d time.Duration) (bool, error) { return work(ctx, d) })
+		genserver.Handle(s, "async", func(ctx context.Context, from genserver.From, d time.Duration) (bool, error) {
+			return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) { return work(ctx, d) })
+		})
+		return nil
+	}
+}
+
+func TestStopWaitsOneCallTimeoutForEachAsyncCast(t *testing.T) {
+	const s, forever = time.Second, time.Hour
+	tests := []struct {
+		name         string
+		earlier      time.Duration // the length of a function that begins 3 s before the stop; 0 for none
+		later        time.Duration // the same for one that begins just before it
+		stopTakes    time.Duration
+		wantCanceled int
+	}{
+		{"within the limit", 0, 4900 * time.Millisecond, 4900 * time.Millisecond, 0},
+		{"beyond the limit", 0, 5100 * time.Millisecond, 5 * s, 1},
+		{"the limit counts from the function's start", forever, 0, 2 * s, 1},
+		{"a function that has ended extends no limit", forever, s, 2 * s, 1},
+		{"an old function may finish beside a new one", 6 * s, 4 * s, 4 * s, 0},
+		{"two run until the server ends", forever, forever, 5 * s, 2},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withJournal(t, func(p *place, j *journal) {
+				p.here = p.there
+				var finished atomic.Int32
+				server, sent := p.start("worker", slowWorker(&finished)), 0
+				for i, d := range []time.Duration{tt.earlier, tt.later} {
+					elapse(time.Duration(i) * 3 * s)
+					if d > 0 {
+						want(p.t, cast(p, "worker", "async", d), nil)
+						sent++
+					}
+				}
+
+				began := time.Now()
+				want(p.t, server.Stop(context.Background()), nil)
+				took(p.t, began, tt.stopTakes)
+				if got := sent - int(finished.Load()); got != tt.wantCanceled {
+					p.t.Errorf("%d casts did not finish, want %d", got, tt.wantCanceled)
+				}
+				j.want(p.t, min(tt.wantCanceled, 1))
+				j.want(p.t, min(tt.wantCanceled, 1), "server=worker", fmt.Sprint("count=", tt.wantCanceled))
+			})
+		})
+	}
+}
+
+// A poller would otherwise delay every stop, and make it log a loss.
+func TestStopDoesNotWaitForTheAsyncFunctionOfATimer(t *testing.T) {
+	withJournal(t, func(p *place, j *journal) {
+		server := p.start("worker", slowWorker(new(atomic.Int32)))
+		server.Every(time.Second, "async", time.Hour)
+		elapse(3 * time.Second)
+
+		began := time.Now()
+		want(p.t, server.Stop(context.Background()), nil)
+		took(p.t, began, 0)
+		j.want(p.t, 0)
+	})
+}
+
+// The functions wait for a timer to flush their batch. The first tick finds none of them running.
+func TestTimersFireWhileStopWaitsForAsyncCasts(t *testing.T) {
+	everywhere(t, func(p *place) {
+		var finished atomic.Int32
+		flushed := make(chan struct{})
+		server := p.start("batcher", func(ctx context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "add", func(ctx context.Context, from genserver.From, _ int) (bool, error) {
+				batch := flushed
+				return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+					select {
+					case <-batch:
+						finished.Add(1)
+					case <-ctx.Done():
+					}
+					return true, nil
+				})
+			})
+			genserver.Handle(s, "flush", func(context.Context, genserver.From, int) (bool, error) {
+				close(flushed)
+				flushed = make(chan struct{})
+				return true, nil
+			})
+			s.Every(time.Second, "flush", 0)
+			return slowWorker(new(atomic.Int32))(ctx, s)
+		})
+		want(p.t, cast(p, "batcher", "sleep", 1500*time.Millisecond), nil)
+		want(p.t, cast(p, "batcher", "add", 1), nil)
+		settle()
+
+		want(p.t, server.Stop(context.Background()), nil)
+		if finished.Load() != 1 {
+			p.t.Error("the batch was not flushed")
+		}
+	})
+}
+
+func TestLateStopLogsEveryUnfinishedRequestOnce(t *testing.T) {
+	for _, supervised := range []bool{false, true} {
+		t.Run(fmt.Sprint("supervised=", supervised), func(t *testing.T) {
+			withJournal(t, func(p *place, j *journal) {
+				init, limit := slowWorker(new(atomic.Int32)), time.Second
+				name, wantErr := "worker", context.DeadlineExceeded
+				if supervised {
+					init = genserver.Supervise(genserver.Group{Children: []genserver.Child{{Name: "worker", Init: init, Shutdown: limit}}})
+					name, limit, wantErr = "supervisor", time.Minute, nil
+				}
+				server := p.start(name, init)
+				send := func(from *place, n int, event string) {
+					for range n {
+						want(p.t, cast(from, "worker", event, time.Hour), nil)
+					}
+					settle()
+				}
+				send(p, 3, "async")
+				send(p, 1+4, "sleep")
+				send(&place{p.world, p.there, p.there}, 5, "sleep")
+				go call[bool](p, "worker", "sleep", time.Hour)
+				settle()
+
+				ctx, cancel := context.WithTimeout(context.Background(), limit)
+				defer cancel()
+				want(p.t, server.Stop(ctx), wantErr)
+				j.want(p.t, 4)
+				j.want(p.t, 1, "server=worker", "running casts", "count=3")
+				j.want(p.t, 1, "server=worker", "casts of other nodes", "count=4")
+				j.want(p.t, 1, "server=worker", "local casts", "count=5")
+				j.want(p.t, 1, "server=worker", "did not stop in time", "count=2") // the running handler, and the call
+			})
+		})
+	}
+}
+
+// A slowReply takes a second to encode, and signals when that begins.
+type slowReply struct{ begin func() }
+
+func (r slowReply) MarshalBinary() ([]byte, error) {
+	r.begin()
+	elapse(time.Second)
+	return []byte("late"), nil
+}
+
+// The call has ended, although its reply has not been sent, when the server records its deferred calls.
+func TestStopWaitsForAReplyThatIsBeingEncoded(t *testing.T) {
+	withJournal(t, func(p *place, _ *journal) {
+		encoding := make(chan struct{})
+		reply := slowReply{sync.OnceFunc(func() { close(encoding) })}
+		server := p.start("worker", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "get", func(ctx context.Context, from genserver.From, _ int) (slowReply, error) {
+				defer func() { <-encoding }()
+				return genserver.Async(ctx, from, func(context.Context) (slowReply, error) { return reply, nil })
+			})
+			return nil
+		})
+		go func() {
+			<-encoding
+			server.Stop(context.Background())
+			p.there.(*transport.Kernel).Close()
+		}()
+
+		_, err := call[[]byte](p, "worker", "get", 1)
+		want(p.t, err, nil)
+	})
+}
