@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // A supervisor is the state of a supervising server. It never waits for a child while it decides:
 // each step that halts or starts one runs in a goroutine of its own, and each result, exit or
-// expired backoff lets [Strategy.due] choose the next steps.
+// expired backoff lets [agenda.due] choose the next steps.
 type supervisor struct {
 	s     *Server
 	group Group
@@ -25,7 +26,8 @@ type supervisor struct {
 	mu       sync.Mutex // precedes the locks of the endpoints; no user code runs under it
 	changed  sync.Cond  // signaled after every decision
 	children []*child
-	restarts []time.Time // within the period
+	agenda   agenda
+	restarts []time.Time // within the period, oldest first
 	stage    stage
 	failure  error // why no further step may begin; nil until then
 }
@@ -44,9 +46,10 @@ func newSupervisor(s *Server, g Group) *supervisor {
 	v := &supervisor{s: s, group: g.withDefaults(), healthyAfter: cmp.Or(g.Period, healthyTime)}
 	v.restarted = s.ep.owner != nil && s.ep.owner.isRestart()
 	v.changed.L = &v.mu
-	for _, c := range g.Children {
-		v.children = append(v.children, &child{Child: c, v: v})
+	for i, c := range g.Children {
+		v.children = append(v.children, &child{Child: c, index: i, v: v})
 	}
+	v.agenda = newAgenda(g.Strategy, v.children)
 	return v
 }
 
@@ -60,9 +63,15 @@ func (v *supervisor) boot(ctx context.Context) error {
 	})()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.advanceLocked()
-	for v.failure == nil && slices.ContainsFunc(v.children, func(c *child) bool { return !c.begun }) {
-		v.changed.Wait()
+	for _, c := range v.children {
+		v.updateGraceLocked(c)
+	}
+
+	v.advanceLocked(v.children...)
+	for _, c := range v.children {
+		for v.failure == nil && !c.begun {
+			v.changed.Wait()
+		}
 	}
 	v.stage = supervising
 	return v.failure
@@ -83,26 +92,21 @@ func (v *supervisor) failLocked(reason error) {
 	v.changed.Broadcast()
 }
 
-// advance is advanceLocked for a timer.
-func (v *supervisor) advance() {
+// endBackoff is advanceLocked for the timer of a child's backoff.
+func (v *supervisor) endBackoff(c *child) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.advanceLocked()
+	v.advanceLocked(c)
 }
 
-// advanceLocked begins the steps that are due.
-func (v *supervisor) advanceLocked() {
+// advanceLocked begins the steps that are due after a change of the given children.
+func (v *supervisor) advanceLocked(changed ...*child) {
 	defer v.changed.Broadcast()
 	if v.failure != nil || v.s.life.Err() != nil {
 		return
 	}
-	now := time.Now()
-	states := make([]childState, len(v.children))
-	for i, c := range v.children {
-		states[i] = childState{phase: c.phase, begun: c.begun || c.failures > 0, delayed: now.Before(c.notBefore)}
-	}
-	for _, i := range v.group.Strategy.due(states) {
-		if c := v.children[i]; c.phase == doomed {
+	for _, c := range v.agenda.due(time.Now(), changed) {
+		if c.phase == doomed {
 			v.beginHaltLocked(c)
 		} else {
 			v.beginStartLocked(c)
@@ -112,7 +116,7 @@ func (v *supervisor) advanceLocked() {
 
 // beginHaltLocked ends the incarnation of a doomed child in the background.
 func (v *supervisor) beginHaltLocked(c *child) {
-	c.phase = halting
+	v.agenda.move(c, halting)
 	ep, delayed := c.ep, time.Now().Before(c.notBefore)
 	go func() {
 		again := c.halt(ep)
@@ -121,18 +125,20 @@ func (v *supervisor) beginHaltLocked(c *child) {
 		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		c.phase = waiting
-		if !again {
+		if again {
+			v.agenda.move(c, waiting)
+		} else {
 			c.retireLocked()
 		}
-		v.advanceLocked()
+		v.advanceLocked(c)
 	}()
 }
 
 // beginStartLocked starts the next incarnation of a waiting child in the background.
 func (v *supervisor) beginStartLocked(c *child) {
 	ctx, cancel := context.WithCancel(v.s.life)
-	c.phase, c.cancelStart = starting, cancel
+	v.agenda.move(c, starting)
+	c.cancelStart = cancel
 	c.attempts++
 	if v.stage == finishing {
 		c.limitStartLocked()
@@ -147,7 +153,7 @@ func (v *supervisor) beginStartLocked(c *child) {
 		}
 		v.mu.Lock()
 		exits := v.startedLocked(c, ep, err)
-		v.advanceLocked()
+		v.advanceLocked(c)
 		v.mu.Unlock()
 		for _, e := range exits {
 			c.report(e)
@@ -159,19 +165,23 @@ func (v *supervisor) beginStartLocked(c *child) {
 func (v *supervisor) startedLocked(c *child, ep *endpoint, err error) []exit {
 	exits, outdated := c.exits, c.outdated
 	c.ep, c.exits, c.outdated = ep, nil, false
-	c.phase, c.since = doomed, time.Now()
+	c.since = time.Now()
 	c.begun = c.begun || err == nil
 	stopTimer(&c.startLimit)
+
 	switch {
 	case outdated, v.failure != nil:
+		v.agenda.move(c, doomed)
 	case err == nil:
-		c.phase = running
-		v.updateGraceLocked()
+		v.agenda.move(c, running)
+		v.updateGraceLocked(c)
 	case !c.begun && !v.repeatsFirstStarts():
+		v.agenda.move(c, doomed)
 		v.failLocked(fmt.Errorf("child %q: %w", c.Name, err))
 	case v.stage == finishing:
 		// This was its last attempt, and the children that depend on it get none.
-		c.phase, c.notBefore = waiting, never
+		v.agenda.move(c, waiting)
+		c.notBefore = never
 	default:
 		v.restartLocked(c, err)
 	}
@@ -187,14 +197,16 @@ func (v *supervisor) repeatsFirstStarts() bool {
 // never is the end of a backoff that does not expire.
 var never = time.Unix(1<<40, 0)
 
-// updateGraceLocked publishes the time that the children need to shut down, for the supervisor's
-// own supervisor.
-func (v *supervisor) updateGraceLocked() {
-	grace := time.Duration(0)
-	for _, c := range v.children {
-		grace = saturatingAdd(grace, c.limit(c.ep))
+// updateGraceLocked updates a child's part of the time that all children need to shut down, which
+// the supervisor publishes for its own supervisor. A total that has become unlimited stays so.
+func (v *supervisor) updateGraceLocked(c *child) {
+	total := time.Duration(v.s.grace.Load())
+	if total == math.MaxInt64 {
+		return
 	}
-	v.s.grace.Store(int64(grace))
+	others := total - c.grace
+	c.grace = c.limit(c.ep)
+	v.s.grace.Store(int64(saturatingAdd(others, c.grace)))
 }
 
 // exitedLocked applies the restart policy to an exit. It reports whether the caller must end the
@@ -211,7 +223,7 @@ func (v *supervisor) exitedLocked(c *child, e exit) (end bool) {
 		return false
 	case c.phase == waiting && completed: // it was killed during its backoff
 		c.retireLocked()
-		v.advanceLocked()
+		v.advanceLocked(c)
 		return false
 	case c.phase != running: // the restart in flight covers the exit
 		return false
@@ -222,7 +234,7 @@ func (v *supervisor) exitedLocked(c *child, e exit) (end bool) {
 		return true
 	}
 	v.restartLocked(c, e.reason)
-	v.advanceLocked()
+	v.advanceLocked(c)
 	return false
 }
 
@@ -230,8 +242,10 @@ func (v *supervisor) exitedLocked(c *child, e exit) (end bool) {
 // up.
 func (v *supervisor) restartLocked(failed *child, cause error) {
 	now := time.Now()
-	failed.phase = doomed
-	v.restarts = slices.DeleteFunc(v.restarts, func(t time.Time) bool { return now.Sub(t) > v.group.Period })
+	v.agenda.move(failed, doomed)
+	for len(v.restarts) > 0 && now.Sub(v.restarts[0]) > v.group.Period {
+		v.restarts = v.restarts[1:]
+	}
 	v.restarts = append(v.restarts, now)
 	if len(v.restarts) > v.group.Intensity {
 		v.giveUpLocked(&gaveUpError{failed.Name, cause})
@@ -244,9 +258,9 @@ func (v *supervisor) restartLocked(failed *child, cause error) {
 	failed.failures++
 	delay := v.group.delay(failed.failures)
 	if delay > 0 {
-		failed.backoff = time.AfterFunc(delay, v.advance)
+		failed.backoff = time.AfterFunc(delay, func() { v.endBackoff(failed) })
 	}
-	from, to := v.group.Strategy.scope(slices.Index(v.children, failed), len(v.children))
+	from, to := v.group.Strategy.scope(failed.index, len(v.children))
 	for _, c := range v.children[from:to] {
 		c.doomLocked(now.Add(delay))
 	}
@@ -284,7 +298,7 @@ func (v *supervisor) shutDown(reason error) {
 	} else {
 		v.failLocked(reason)
 	}
-	for slices.ContainsFunc(v.children, func(c *child) bool { return c.phase == starting || c.phase == halting }) {
+	for v.agenda.busy() {
 		v.changed.Wait()
 	}
 	v.failLocked(reason)
@@ -320,7 +334,7 @@ func (v *supervisor) finishRestartsLocked() {
 			c.notBefore = never
 		}
 	}
-	v.advanceLocked()
+	v.advanceLocked(v.children...)
 }
 
 func (v *supervisor) status() []ChildStatus {
