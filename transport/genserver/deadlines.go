@@ -18,15 +18,16 @@ type deadlines struct {
 
 	due     int64 // no open call expires earlier; 0 if none has a deadline
 	clock   int64 // cached time; 0 if there is none
-	tickAt  int64 // when clock is refreshed
-	called  bool  // a call has used clock since it was refreshed
+	tickAt  int64 // when the current tick ends
+	calls   int   // without a deadline, in that tick
 	stopped bool
 	timerAt int64 // when timer fires; 0 if it is not running
 	timer   *time.Timer
 }
 
 func newDeadlines(timeout time.Duration, fire func()) deadlines {
-	return deadlines{base: time.Now(), limit: int64(timeout), fire: fire}
+	const longest = math.MaxInt64 / 2 // 146 years, so that a deadline cannot overflow
+	return deadlines{base: time.Now(), limit: min(int64(timeout), longest), fire: fire}
 }
 
 // timeout returns the timeout of a call that has no deadline.
@@ -42,21 +43,34 @@ func (d *deadlines) fromTime(t time.Time) int64 {
 
 func (d *deadlines) toTime(at int64) time.Time { return d.base.Add(time.Duration(at - 1)) }
 
-// clockTicks is the number of times per limit that the cached time is refreshed.
-const clockTicks = 64
+// Reading the clock would cost a local call 6 to 9%, so a busy server caches the time. A timer
+// refreshes it after each tick, which costs as much as about a hundred readings.
+const (
+	clockTicks = 64  // per limit
+	busyCalls  = 128 // per tick, from which the cache pays
+)
 
-// byDefault returns the deadline of a call that has none: limit from now, or up to 1/64 of
-// it later. It caches the time, because reading the clock would cost 5% of a local call.
+// byDefault returns the deadline of a call that has none: limit from now, or up to one tick later.
 func (d *deadlines) byDefault() int64 {
-	d.called = true
 	if d.clock != 0 {
+		d.calls++
 		return d.clock + d.limit + d.limit/clockTicks
 	}
-	d.clock = d.now()
-	d.tickAt = d.clock + d.limit/clockTicks
-	d.arm(d.tickAt)
-	return d.clock + d.limit
+
+	now := d.now()
+	if now >= d.tickAt {
+		d.beginTick(now)
+	}
+	d.calls++
+	if d.calls >= busyCalls {
+		d.clock = now
+		d.beginTick(now)
+		d.arm(d.tickAt)
+	}
+	return now + d.limit
 }
+
+func (d *deadlines) beginTick(now int64) { d.calls, d.tickAt = 0, now+d.limit/clockTicks }
 
 // add registers the deadline of a new call, which may be 0.
 func (d *deadlines) add(at int64) {
@@ -89,7 +103,8 @@ func (d *deadlines) stop() {
 func (d *deadlines) expire(calls iter.Seq[*request]) (late []*request) {
 	now := d.now()
 	d.timerAt = 0
-	if d.tick(now); d.tickAt != 0 {
+	d.refreshClock(now)
+	if d.clock != 0 {
 		d.arm(d.tickAt)
 	}
 	if d.due != 0 && d.due <= now {
@@ -101,16 +116,17 @@ func (d *deadlines) expire(calls iter.Seq[*request]) (late []*request) {
 	return late
 }
 
-// tick refreshes the cached time, or discards it if no call has used it, so that an idle
-// server runs no timer.
-func (d *deadlines) tick(now int64) {
-	switch {
-	case d.clock == 0 || now < d.tickAt:
-	case d.called:
-		d.called, d.clock, d.tickAt = false, now, now+d.limit/clockTicks
-	default:
-		d.clock, d.tickAt = 0, 0
+// refreshClock refreshes the cached time at the end of a tick, or discards it if the server is no
+// longer busy.
+func (d *deadlines) refreshClock(now int64) {
+	if d.clock == 0 || now < d.tickAt {
+		return
 	}
+	d.clock = 0
+	if d.calls >= busyCalls {
+		d.clock = now
+	}
+	d.beginTick(now)
 }
 
 // More than scanMax open calls are scanned at most once per scanEvery, which bounds the

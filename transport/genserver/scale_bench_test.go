@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -52,4 +53,27 @@ func memoryAfterGC() (m runtime.MemStats) {
 	runtime.GC() // empties the pools
 	runtime.ReadMemStats(&m)
 	return m
+}
+
+// BenchmarkSupervisor starts a supervisor, makes all its children restart, and stops it. Its figures are per
+// child, and must not grow with their number.
+func BenchmarkSupervisor(b *testing.B) {
+	for _, strategy := range []genserver.Strategy{genserver.OneForOne, genserver.OneForAll, genserver.RestForOne} {
+		for _, n := range []int{1000, 10_000} {
+			b.Run(fmt.Sprintf("strategy=%d/children=%d", strategy, n), func(b *testing.B) {
+				k := loopback(b, "a")
+				total := make(map[string]time.Duration)
+				for b.Loop() {
+					cycleChildren(b, k, strategy, n, func(step string, do func()) {
+						began := time.Now()
+						do()
+						total[step] += time.Since(began)
+					})
+				}
+				for step, took := range total {
+					b.ReportMetric(float64(took)/float64(b.N*n), step+"-ns/child")
+				}
+			})
+		}
+	}
 }
