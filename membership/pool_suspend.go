@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
-	"github.com/clusterluck/clusterluck/membership/internal/idle"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -19,10 +18,7 @@ func (c *Cluster) handleSuspendPools(ctx context.Context, d time.Duration) (stru
 	if d == 0 {
 		return struct{}{}, nil
 	}
-	if err := c.revokeGrants(ctx, ""); err != nil {
-		return struct{}{}, err
-	}
-	return struct{}{}, idle.Wait(ctx, c.kernel)
+	return struct{}{}, c.finishPools(ctx)
 }
 
 // withPoolsDrained runs change, an operator's request that takes the members ids out of the ring, once their

@@ -3,7 +3,11 @@ package service_test
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
+	"strconv"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -67,6 +71,145 @@ func TestRunDrainsPoolsBeforeEntities(t *testing.T) {
 		}
 		if total, err := add.Call(t.Context(), a, "total", 0); total != 50 {
 			t.Errorf("the total is %d, %v, want 50", total, err)
+		}
+	})
+}
+
+// asyncWorker configures the server "p", whose casts work for the requested time under Async, and no kinds.
+// It registers a pool of that name if pooled is set.
+func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*service.Config) {
+	serve := func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, d time.Duration) (bool, error) {
+			return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+				select {
+				case <-time.After(d):
+					finished.Add(1)
+				case <-ctx.Done():
+				}
+				return true, ctx.Err()
+			})
+		})
+		return nil
+	}
+	return func(c *service.Config) {
+		c.Kinds, c.ShutdownDelay = nil, -1
+		c.Node.Logger = slog.New(slog.NewTextHandler(log, nil))
+		c.Servers = map[string]func(context.Context, *genserver.Server) error{"p": serve}
+		if pooled {
+			c.OnReady = func(node *membership.Cluster) { _ = node.Pool("p").Register(context.Background()) }
+		}
+	}
+}
+
+func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
+	tests := []struct {
+		name           string
+		pooled         bool
+		length, age    time.Duration // of the function; its age is that at the signal
+		wantFinished   bool
+		wantStopWithin time.Duration
+	}{
+		{"longer than a call timeout", false, 9 * time.Second, 0, true, 9 * time.Second},
+		{"endless", false, time.Hour, 0, false, 10 * time.Second},
+		{"endless and old", false, time.Hour, time.Minute, false, 0},
+		{"in a pool", true, 9 * time.Second, 0, true, 9 * time.Second},
+		{"old in a pool", true, 69 * time.Second, time.Minute, true, 9 * time.Second},
+		{"endless in a pool", true, time.Hour, 0, false, 10 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				var finished atomic.Int32
+				var log strings.Builder
+				a := w.start("a", asyncWorker(tt.pooled, &finished, &log))
+				if err := genserver.Cast(w.Context(), a.node.Kernel(), "p", "work", tt.length); err != nil {
+					w.Fatal(err)
+				}
+				w.pass(tt.age)
+
+				began := time.Now()
+				a.signal()
+				if err, took := a.wait(), time.Since(began); err != nil || took > tt.wantStopWithin+100*time.Millisecond {
+					w.Errorf("Run = %v after %v, want nil after %v", err, took, tt.wantStopWithin)
+				}
+				logged := strings.Contains(log.String(), "server=p count=1")
+				if (finished.Load() == 1) != tt.wantFinished || logged == tt.wantFinished {
+					w.Errorf("%d casts have finished, and the log is:\n%s", finished.Load(), &log)
+				}
+			})
+		})
+	}
+}
+
+// Calls by key keep the server busy at all times. They must neither delay the stop, nor fail before the node has left.
+func TestCallsByKeyContinueWhileAPoolFinishesItsWork(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var finished atomic.Int32
+		a := w.start("a", asyncWorker(true, &finished, io.Discard))
+		b := w.start("b", asyncWorker(true, &finished, io.Discard), func(c *service.Config) { c.Leave = true })
+		w.pass(10 * time.Second)
+		if err := genserver.Cast(w.Context(), a.node.Kernel(), "p@b", "work", 3*time.Second); err != nil {
+			w.Fatal(err)
+		}
+
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for i := range 600 {
+			calls.Go(func() {
+				w.pass(time.Duration(i) * 10 * time.Millisecond)
+				call := membership.KeyCall{Key: strconv.Itoa(i), Server: "p", Event: "work", Value: 200 * time.Millisecond}
+				if _, err := membership.CallKey[bool](w.Context(), a.node, call); err != nil {
+					w.Errorf("call %d: %v", i, err)
+				}
+			})
+		}
+		w.pass(time.Second + 3*time.Millisecond)
+
+		began := time.Now()
+		b.signal()
+		if err, took := b.wait(), time.Since(began); err != nil || took > 2500*time.Millisecond {
+			w.Errorf("Run = %v after %v, want nil once the cast has finished", err, took)
+		}
+	})
+}
+
+// The node has no pool, so it leaves before its server has handled anything.
+func TestHandlersRouteAfterTheNodeHasLeft(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var finished atomic.Int32
+		var b *instance
+		forward := func(ctx context.Context, _ genserver.From, key string) (bool, error) {
+			w.pass(time.Second)
+			if !b.node.Out() {
+				w.Error("the node has not left")
+			}
+			call := membership.KeyCall{Key: key, Server: "p", Event: "work", Value: time.Millisecond}
+			_, byKey := membership.CallKey[bool](ctx, b.node, call)
+			_, byPool := membership.CallPool[bool](ctx, b.node.Pool("p"), call)
+			_, toEntity := add("x").Call(ctx, b.node, key, 1)
+			if err := errors.Join(byKey, byPool, toEntity); err != nil {
+				w.Error(err)
+			}
+			return true, nil
+		}
+		a := w.start("a", asyncWorker(true, &finished, io.Discard), func(c *service.Config) { c.Kinds = []service.Kind{counter("x")} })
+		b = w.start("b", threeServers(func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "forward", forward)
+			return nil
+		}), func(c *service.Config) { c.Leave, c.ShutdownDelay = true, -1 })
+		w.pass(10 * time.Second)
+		for i := range 8 {
+			if err := genserver.Cast(w.Context(), b.node.Kernel(), "q", "forward", strconv.Itoa(i)); err != nil {
+				w.Fatal(err)
+			}
+		}
+
+		b.signal()
+		if err := b.wait(); err != nil || finished.Load() != 16 {
+			w.Errorf("Run = %v, after %d of 16 calls", err, finished.Load())
+		}
+		if len(a.node.Members()) != 1 || !errors.Is(b.node.CheckRouting(), membership.ErrOut) {
+			w.Errorf("the members are %v, and CheckRouting = %v", a.node.Members(), b.node.CheckRouting())
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/membership/internal/prestart"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -16,6 +17,12 @@ type pendingServer struct {
 	done    chan struct{} // closed once server and err are set
 	server  *genserver.Server
 	err     error
+}
+
+// attachNode runs before the node takes traffic.
+func (s *service) attachNode(n prestart.Node) {
+	s.steps = n
+	s.registerServers(n.Kernel)
 }
 
 // registerServers creates the mailboxes of Config.Servers. Other members have queued casts during a

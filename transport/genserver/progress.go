@@ -30,10 +30,8 @@ func (ep *endpoint) hasWorkLocked(calls map[*request]bool, asyncLimit time.Durat
 	if ep.inc != nil && ep.inc.asyncs.remaining(asyncLimit) > 0 {
 		return true
 	}
-	for r := range ep.calls.deferred {
-		if calls[r] {
-			return true
-		}
+	if ep.calls.defersAny(calls) {
+		return true
 	}
 	if ep.box.isPaused() && ep.box.isAsleep() {
 		return false // only its program, or Stop, makes it continue

@@ -49,6 +49,18 @@ func (c *Context) Err() error {
 	return c.merged.Err()
 }
 
+// reroutedKey is the key by which package transport recognizes a cast that is sent again if it finds no
+// link, and so does not count it as dropped. That package spells the same type.
+type reroutedKey = struct{ ReroutedCast struct{} }
+
+// Value implements [context.Context].
+func (c *Context) Value(key any) any {
+	if key == (reroutedKey{}) {
+		return true
+	}
+	return c.Context.Value(key)
+}
+
 // Release stops watching the permit.
 func (c *Context) Release() {
 	c.mu.Lock()

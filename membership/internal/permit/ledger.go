@@ -33,6 +33,7 @@ type Ledger struct {
 	mu        sync.Mutex
 	pools     map[string]bool
 	suspended time.Time
+	closed    bool
 	grants    map[[2]string]*Grant // by pool and sender
 	sweeper   Sweeper
 }
@@ -51,6 +52,34 @@ func (l *Ledger) SetRegistered(pool string, registered bool) {
 	}
 }
 
+// IsRegistered reports whether the program has registered in a pool, even if that grants no permits.
+func (l *Ledger) IsRegistered(pool string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pools[pool]
+}
+
+// Registered returns the sorted pools for which IsRegistered reports true.
+func (l *Ledger) Registered() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Keys(l.pools))
+}
+
+// Close stops the grants for all pools permanently.
+func (l *Ledger) Close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+}
+
+// Withdrawn reports whether the member must announce none of its pools.
+func (l *Ledger) Withdrawn() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closed
+}
+
 // Suspend stops the grants for all pools until the given time, which replaces any earlier one.
 func (l *Ledger) Suspend(until time.Time) {
 	l.mu.Lock()
@@ -63,7 +92,7 @@ func (l *Ledger) Suspend(until time.Time) {
 func (l *Ledger) Add(now time.Time, g *Grant, gone func(*Grant) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.pools[g.Pool] || now.Before(l.suspended) {
+	if !l.pools[g.Pool] || l.closed || now.Before(l.suspended) {
 		return false
 	}
 	if l.sweeper.Due(len(l.grants)) {

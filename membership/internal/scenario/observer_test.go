@@ -47,9 +47,10 @@ type observer struct {
 	ring       *hashring.Snapshot  // kept with RingChanges
 	broadcasts map[string]int
 	links      map[string]int // LinkUp events less LinkDown events
+	lostTo     map[string]int // the casts that were reported as dropped or unconfirmed, by server
 
-	accepted, handled, reported int // casts that this run has sent to the server "app"
-	pooled                      poolCasts
+	accepted, handled int // casts that this run has sent to the server "app"
+	pooled            poolCasts
 }
 
 // A numberedCast is the request of the server "app".
@@ -72,7 +73,7 @@ func (a *audience) locked(f func()) {
 func (a *audience) configure(c *membership.Config) {
 	o := &observer{
 		audience: a, config: *c, peers: make(map[string]membership.Member), story: make(map[string][]membership.EventKind),
-		broadcasts: make(map[string]int), links: make(map[string]int),
+		broadcasts: make(map[string]int), links: make(map[string]int), lostTo: make(map[string]int),
 	}
 	c.Logger = slog.New(slog.NewTextHandler(&o.warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	c.OnEvent = func(e transport.Event) { a.locked(func() { o.countLocked(e) }) }
@@ -204,18 +205,24 @@ func (o *observer) missing() (n int) {
 	return n
 }
 
+// reportedFor returns the number of casts to a server that the node has reported as lost.
+func (o *observer) reportedFor(server string) (n int) {
+	o.audience.locked(func() { n = o.lostTo[server] })
+	return n
+}
+
 // checkCasts checks that each accepted cast was handled, is queued, or was reported and logged.
 func (o *observer) checkCasts() {
-	queued := o.Kernel().Stats().QueuedCasts
+	queued, reported := o.Kernel().Stats().QueuedCasts, o.reportedFor("app")
 	o.audience.locked(func() {
-		if o.handled+o.reported+queued < o.accepted {
-			o.errorf("of %d casts, %d were handled, %d reported and %d are queued", o.accepted, o.handled, o.reported, queued)
+		if o.handled+reported+queued < o.accepted {
+			o.errorf("of %d casts, %d were handled, %d reported and %d are queued", o.accepted, o.handled, reported, queued)
 		}
-		if p := &o.pooled; p.handled+p.reported < p.accepted {
-			o.errorf("of %d casts to the pool, %d were handled and %d reported", p.accepted, p.handled, p.reported)
+		if p := &o.pooled; p.handled+o.lostTo[worker] < p.accepted {
+			o.errorf("of %d casts to the pool, %d were handled and %d reported", p.accepted, p.handled, o.lostTo[worker])
 		}
-		if o.reported > 0 && !o.warned("app") {
-			o.errorf("the loss of %d casts was not logged", o.reported)
+		if reported > 0 && !o.warned("app") {
+			o.errorf("the loss of %d casts was not logged", reported)
 		}
 	})
 }
@@ -227,12 +234,7 @@ func (o *observer) countLocked(e transport.Event) {
 	case transport.LinkDown:
 		o.links[e.Node]--
 	case transport.Dropped, transport.Unconfirmed:
-		if e.Server == "app" {
-			o.reported += int(e.Count)
-		}
-		if e.Server == worker && e.Reason != "not-connected" { // Pool.Cast has not accepted those
-			o.pooled.reported += int(e.Count)
-		}
+		o.lostTo[e.Server] += int(e.Count)
 	}
 }
 

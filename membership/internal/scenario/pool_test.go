@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -256,6 +257,69 @@ func TestDrainNamesASilentSender(t *testing.T) {
 			w.Errorf("Drain = %v, want a timeout that names the client", err)
 		}
 		w.ok("drain until the link ends", pool.Drain(w.Context()))
+	})
+}
+
+// The sender was only cut off, and still has its permit when it returns.
+func TestDrainSkipsASenderOnlyWhileItIsDown(t *testing.T) {
+	pooled(t, 3, noDisk, func(w *world, a *audience) {
+		sender, pool := a.latest["n2"], w.Node("n1").Pool(worker)
+		slow := membership.KeyCall{Key: keyOf(pool, "n1"), Server: worker, Event: "forward", Value: 100 * time.Millisecond}
+		w.ok("cast", sender.Pool(worker).Cast(w.Context(), slow))
+		elapse(30 * time.Second)
+		w.Network().Freeze("n2")
+		elapse(10 * time.Second)
+
+		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
+		defer cancel()
+		w.ok("drain", pool.Drain(ctx))
+		w.ok("register", pool.Register(w.Context()))
+		w.Network().Thaw("n2")
+		w.WaitAgree()
+
+		const casts = 20 // more than the mailbox holds
+		for range casts {
+			w.ok("cast", sender.Pool(worker).Cast(w.Context(), slow))
+		}
+		server := a.latest["n1"].worker
+		w.ok("drain", pool.Drain(w.Context()))
+		w.ok("stop", server.Stop(w.Context()))
+		if got := server.Stats().Handled; got != 1+casts {
+			w.Errorf("%d of %d casts were handled", got, 1+casts)
+		}
+	})
+}
+
+// The time for which a cast without a deadline waits for a member does not include backpressure.
+func TestBlockedCastIsRoutedAgainAfterTheCallTimeout(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, a *audience) {
+		web, n1 := a.latest["web"], a.latest["n1"]
+		s := &schedule{world: w, audience: a}
+		defer s.endHangs()
+		s.flood(web, n1)
+
+		time.AfterFunc(10*time.Second, func() { _ = n1.Pool(worker).Drain(w.Context()) })
+		large := membership.KeyCall{Key: keyOf(web.Pool(worker), "n1"), Server: worker, Event: "id", Value: map[string][]byte{"pad": make([]byte, 60<<10)}}
+		began := time.Now()
+		if err := web.Pool(worker).Cast(w.Context(), large); err != nil || time.Since(began) < 10*time.Second {
+			w.Errorf("Cast = %v after %v, want nil after the drain", err, time.Since(began))
+		}
+	})
+}
+
+// Package permit and package transport must spell the same key.
+func TestCastThatIsSentAgainIsNotCountedAsDropped(t *testing.T) {
+	pooled(t, 1, noDisk, func(w *world, a *audience) {
+		web := a.latest["web"]
+		w.ok("cast", web.castToPool(0, time.Second))
+		go web.Kernel().Drop("n1", false)
+		synctest.Wait() // the link takes no more requests, but has not ended
+		w.ok("cast", web.castToPool(0, time.Second))
+
+		elapse(time.Second)
+		if dropped := web.Kernel().Stats().Dropped; len(dropped) > 0 || web.reportedFor(worker) > 0 || web.missingInPool() > 0 {
+			w.Errorf("%d casts are missing; dropped: %v", web.missingInPool(), dropped)
+		}
 	})
 }
 

@@ -18,8 +18,8 @@ const worker = "worker"
 
 // A poolCasts counts the casts of one run to the pool.
 type poolCasts struct {
-	runs                        []int // of the handler, by sequence number
-	accepted, handled, reported int
+	runs              []int // of the handler, by sequence number
+	accepted, handled int
 }
 
 // startWorker starts a member's worker, and registers it.

@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -24,8 +25,8 @@ import (
 )
 
 var (
-	firstSchedule = flag.Uint64("first-schedule", 1, "first seed of TestSchedules")
-	scheduleCount = flag.Uint64("schedules", 0, "number of seeds of TestSchedules; 0 selects it by -long")
+	firstSchedule = flag.Uint64("first-schedule", 1, "first seed of the schedules")
+	scheduleCount = flag.Uint64("schedules", 0, "number of seeds of the schedules; 0 selects it by -long")
 )
 
 const (
@@ -40,10 +41,12 @@ const (
 // a split. The checks use only the public API. A seed fixes the random choices of the test and of
 // the nodes, but not the order in which goroutines run.
 func TestSchedules(t *testing.T) {
-	count := *scheduleCount
-	if count == 0 {
-		count = testenv.Size[uint64](5, 40, 300)
-	}
+	runSchedules(t, "seeds", testenv.Size[uint64](5, 40, 300), (*schedule).play)
+}
+
+// runSchedules runs play for each seed, and reports their number as the attribute unit. The flags override count.
+func runSchedules(t *testing.T, unit string, count uint64, play func(*schedule, *world)) {
+	count = cmp.Or(*scheduleCount, count)
 	if testing.Short() {
 		count = 1
 	}
@@ -56,10 +59,10 @@ func TestSchedules(t *testing.T) {
 					t.Logf("it did: %s", strings.Join(s.did, "; "))
 				}
 			}()
-			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, s.play, s.start, serveID, s.startWorker)
+			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, func(w *world) { play(s, w) }, s.start, serveID, s.startWorker)
 		})
 	}
-	t.Attr("seeds", strconv.FormatUint(count, 10))
+	t.Attr(unit, strconv.FormatUint(count, 10))
 }
 
 // A schedule performs random steps on observed nodes, and records them.
@@ -132,10 +135,9 @@ func (s *schedule) note(format string, args ...any) {
 
 func pick[T any](dice *rand.Rand, list ...T) T { return list[dice.IntN(len(list))] }
 
-func (s *schedule) play(w *world) {
+// deploy starts the members and the client. It reports whether they have formed one cluster.
+func (s *schedule) deploy(w *world) bool {
 	s.world = w
-	defer s.endHangs()
-	defer s.casting.Wait()
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
 	s.deployment = newDeployment(s.seeding, s.size, s.dice.Uint64())
 	s.deployment.pairsUntil = time.Now().Add(pick(s.deployment.dice, 0, time.Second, 30*time.Second))
@@ -144,11 +146,17 @@ func (s *schedule) play(w *world) {
 	}
 	s.observe(s.AddClient("web"))
 	elapse(10 * time.Second)
-	if outsider(s.routing()) != nil && !s.settle() { // a later restart could join the rings by chance
+	return outsider(s.routing()) == nil || s.settle() // a later restart could join the rings by chance
+}
+
+func (s *schedule) play(w *world) {
+	defer s.endHangs()
+	defer s.casting.Wait()
+	if !s.deploy(w) {
 		return
 	}
 
-	for _, checks := range [][]func(){{s.checkRollout, s.checkBacklog}, {s.checkMove, s.checkBursts}} {
+	for _, checks := range [][]func(){{s.checkRollout, s.checkBacklog}, {s.checkMove, s.checkBursts, s.checkWorkload}} {
 		for range 7 {
 			s.step()
 			s.traffic()

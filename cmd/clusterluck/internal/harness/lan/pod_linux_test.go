@@ -35,7 +35,8 @@ type podSpec struct {
 	Client           bool
 	Load             bool // it sends requests once it has joined
 	Leave            bool // it leaves the ring before it closes
-	Pool             bool // it serves and sends through a pool, and also casts
+	Pool             bool // it serves and sends through pools, and also casts
+	Producer         bool // it sends only casts, one at a time
 }
 
 // A tally counts requests by their outcome. A process prints its own when it exits.
@@ -87,44 +88,90 @@ func runPod(spec podSpec) error {
 	if spec.Pool {
 		<-time.After(200 * time.Millisecond) // the node joins before its server exists
 	}
-	server, err := genserver.Start(node.Kernel(), "worker", func(_ context.Context, s *genserver.Server) error {
-		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, n int) (int, error) { return n, nil })
-		genserver.Handle(s, "count", func(_ context.Context, _ genserver.From, id string) (struct{}, error) {
-			outcomes.add(handledPrefix + id)
-			return struct{}{}, nil
-		})
-		return nil
-	})
-	if err != nil {
-		return err
+	servers := make(map[string]*genserver.Server)
+	for _, name := range stages {
+		servers[name], err = genserver.Start(node.Kernel(), name, serveStage(node, outcomes))
+		if err != nil {
+			return err
+		}
 	}
 
 	registers := spec.Pool && !spec.Client
 	if spec.Load && node.WaitConverged(running) == nil {
 		if registers {
-			err = node.Pool("workers").Register(ctx)
-		}
-		send := request
-		if spec.Pool {
-			send = requestPool
+			err = errors.Join(node.Pool(secondStage).Register(ctx), node.Pool(firstStage).Register(ctx))
 		}
 		fmt.Println("ready")
-		sendLoad(running, func(n int) { send(node, n, outcomes) })
+		switch {
+		case spec.Producer:
+			produce(running, node, outcomes)
+		case spec.Pool:
+			sendLoad(running, func(n int) { requestPool(node, n, outcomes) })
+		default:
+			sendLoad(running, func(n int) { request(node, n, outcomes) })
+		}
 	}
 	fmt.Println("idle")
 	io.Copy(io.Discard, os.Stdin)
 
 	if registers {
-		err = errors.Join(err, node.Pool("workers").Drain(ctx))
+		for _, name := range stages {
+			err = errors.Join(err, node.Pool(name).Drain(ctx), servers[name].Stop(ctx))
+		}
 	}
 	if spec.Leave {
 		_, leaveErr := node.Leave(ctx)
 		err = errors.Join(err, leaveErr)
 	}
-	err = errors.Join(err, server.Stop(ctx), node.Close())
+	err = errors.Join(err, servers[firstStage].Stop(ctx), node.Close())
 	text, _ := json.Marshal(outcomes.counts)
 	fmt.Printf("tally %s\n", text)
 	return err
+}
+
+// The servers of a pod, and their pools. The first passes each cast on to the second.
+const firstStage, secondStage = "worker", "counter"
+
+var stages = []string{firstStage, secondStage}
+
+// A parcel is the request of a cast.
+type parcel struct {
+	ID      string
+	Padding []byte
+}
+
+// serveStage returns the init function of both servers. Their Async functions stand for I/O.
+func serveStage(node *membership.Cluster, outcomes *tally) func(context.Context, *genserver.Server) error {
+	wait := func(ctx context.Context) error {
+		select {
+		case <-time.After(30 * time.Millisecond):
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+	return func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, n int) (int, error) { return n, nil })
+		genserver.Handle(s, "fetch", func(ctx context.Context, from genserver.From, size int) ([]byte, error) {
+			return genserver.Async(ctx, from, func(ctx context.Context) ([]byte, error) { return make([]byte, size), wait(ctx) })
+		})
+		genserver.Handle(s, "count", func(ctx context.Context, from genserver.From, p parcel) (struct{}, error) {
+			return genserver.Async(ctx, from, func(ctx context.Context) (none struct{}, _ error) {
+				if err := wait(ctx); err != nil {
+					return none, err
+				}
+				if s.Name() == firstStage {
+					return none, castParcel(ctx, node, secondStage, parcel{ID: p.ID})
+				}
+				outcomes.add(handledPrefix + p.ID)
+				return none, nil
+			})
+		})
+		return nil
+	}
+}
+
+func castParcel(ctx context.Context, node *membership.Cluster, stage string, p parcel) error {
+	return node.Pool(stage).Cast(ctx, membership.KeyCall{Key: stage + p.ID, Server: stage, Event: "count", Value: p})
 }
 
 // printMembers prints the addresses of the live members after each change.
@@ -165,7 +212,7 @@ func sendLoad(running context.Context, send func(n int)) {
 func request(node *membership.Cluster, n int, outcomes *tally) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	call := membership.KeyCall{Key: strconv.Itoa(n), Server: "worker", Event: "echo", Value: n, Copies: 3}
+	call := membership.KeyCall{Key: strconv.Itoa(n), Server: firstStage, Event: "echo", Value: n, Copies: 3}
 	outcomes.add("calls")
 	if reply, err := membership.CallKey[int](ctx, node, call); err != nil || reply != n {
 		outcomes.add("failed")
@@ -176,17 +223,38 @@ func request(node *membership.Cluster, n int, outcomes *tally) {
 // handledPrefix, followed by the ID of a cast, is the outcome that counts the runs of its handler.
 const handledPrefix = "handled "
 
-// requestPool is like request, but sends one call and one cast to the pool.
+// requestPool is like request, but sends one call and one cast to the pool. Every tenth reply has 300 KiB.
 func requestPool(node *membership.Cluster, n int, outcomes *tally) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	pool, id := node.Pool("workers"), rand.Text()
 	outcomes.add("casts")
-	castErr := pool.Cast(ctx, membership.KeyCall{Key: id, Server: "worker", Event: "count", Value: id})
+	castErr := castParcel(ctx, node, firstStage, parcel{ID: rand.Text()})
+
+	size := 1
+	if n%10 == 0 {
+		size = 300 << 10
+	}
 	outcomes.add("calls")
-	reply, callErr := membership.CallPool[int](ctx, pool, membership.KeyCall{Key: strconv.Itoa(n), Server: "worker", Event: "echo", Value: n})
-	if err := errors.Join(castErr, callErr); err != nil || reply != n {
+	call := membership.KeyCall{Key: strconv.Itoa(n), Server: firstStage, Event: "fetch", Value: size}
+	reply, callErr := membership.CallPool[[]byte](ctx, node.Pool(firstStage), call)
+	if err := errors.Join(castErr, callErr); err != nil || len(reply) != size {
 		outcomes.add("failed")
-		node.Logger().Error("request failed", "sent", n, "reply", reply, "err", err)
+		node.Logger().Error("request failed", "want", size, "got", len(reply), "err", err)
+	}
+}
+
+// produce casts without a deadline until running ends. It prints the duration of a cast that was blocked.
+func produce(running context.Context, node *membership.Cluster, outcomes *tally) {
+	padding := make([]byte, 60<<10) // so that the buffers of a worker that is paused fill up
+	for tick := time.Tick(10 * time.Millisecond); running.Err() == nil; <-tick {
+		began := time.Now()
+		outcomes.add("casts")
+		if err := castParcel(context.Background(), node, firstStage, parcel{rand.Text(), padding}); err != nil {
+			outcomes.add("failed")
+			node.Logger().Error("cast failed", "err", err)
+		}
+		if took := time.Since(began); took > time.Second {
+			fmt.Println("resumed after", took)
+		}
 	}
 }

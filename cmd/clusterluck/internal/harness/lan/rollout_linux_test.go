@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,6 +48,7 @@ func TestRolloutsOfAPoolLoseNothing(t *testing.T) {
 }
 
 // testRollouts lets five members and a client send steady requests through ten rolling restarts of each kind.
+// Pools also have a client that only casts.
 func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 	for name, how := range restarts {
 		t.Run(name, func(t *testing.T) {
@@ -56,7 +58,10 @@ func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 				spec := podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Pool: pool, Leave: how.leave}
 				d.members = append(d.members, d.start(d.newHost(), spec))
 			}
-			client := d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: pool})
+			clients := []*pod{d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: pool})}
+			if pool {
+				clients = append(clients, d.startProducer())
+			}
 			d.awaitOneRing()
 
 			// The longest pause outlasts a request, so waiting for the next process does not save it.
@@ -66,7 +71,9 @@ func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 			}
 
 			// Requests would fail once too few members are left.
-			d.stop(client)
+			for _, p := range clients {
+				d.stop(p)
+			}
 			for _, p := range d.members {
 				fmt.Fprintln(p.Input)
 				p.Match(t, `(?m)^idle$`)
@@ -77,6 +84,23 @@ func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 			d.checkOutcomes()
 		})
 	}
+}
+
+func TestRolloutsOfAPoolOutlastAPausedWorker(t *testing.T) {
+	d := newDeployment(t)
+	for i := range 3 {
+		d.members = append(d.members, d.start(d.newHost(), podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Pool: true}))
+	}
+	producer := d.startProducer()
+	d.awaitOneRing()
+	<-time.After(time.Second) // the producer obtains its permits
+
+	d.members[1].Signal(t, syscall.SIGSTOP)
+	blocked, err := time.ParseDuration(producer.Match(t, `(?m)^resumed after (.*)\n`)[1])
+	if err != nil || blocked > 10*time.Second {
+		t.Errorf("the producer was blocked for %v, %v", blocked, err)
+	}
+	t.Log("the producer was blocked for", blocked)
 }
 
 // The only seed is HAProxy, which passes each connection to a random node.
@@ -188,6 +212,10 @@ func (d *deployment) start(h *lan.Host, spec podSpec) *pod {
 		p.Match(d, `(?m)^ready$`)
 	}
 	return p
+}
+
+func (d *deployment) startProducer() *pod {
+	return d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: true, Producer: true})
 }
 
 // stop stops a pod gracefully, and collects its tally and its warnings.

@@ -1,0 +1,43 @@
+package membership
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/effect"
+)
+
+// A service leaves its ring before it stops its servers, so that calls by key move to other members
+// first. The servers still have work then, and their handlers must be able to route requests. So the node
+// lingers: its core is standalone, but its view and the identity of its links remain those of its last
+// ring until it closes. It sends no more gossip, which would make the members restrict those links.
+
+// prepareStop implements prestart.Node.PrepareStop.
+func (c *Cluster) prepareStop(asyncLimit time.Duration) {
+	c.do(func(g *gossip, _ time.Time) { g.mayLinger = true })
+	c.programServers().SetAsyncLimit(asyncLimit)
+}
+
+// isLingering reports whether the node lingers, and records that for [Cluster.Out].
+func (g *gossip) isLingering() bool {
+	if g.mayLinger && g.node.Out() {
+		g.lingers.Store(true)
+	}
+	return g.lingers.Load()
+}
+
+// executeLingering is executeOutput for a node that lingers.
+func (g *gossip) executeLingering(now time.Time) {
+	out := g.out
+	g.out = effect.Output{}
+	for _, l := range out.Links {
+		if l.Op == effect.Drop {
+			g.applyLinkOp(now, l)
+		}
+	}
+	if out.Save != nil {
+		g.save(out.Save)
+	}
+	g.announce(now, out.Events)
+	g.complete(out.Done)
+	g.arm(now)
+}

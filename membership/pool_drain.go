@@ -1,0 +1,86 @@
+package membership
+
+// This file drains all pools of a node at once, and waits for the work that they have accepted.
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
+	"github.com/clusterluck/clusterluck/membership/internal/idle"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// asyncPatience is the age at which an operator's command stops waiting for the Async function of a cast.
+// A program may run one until its server ends.
+const asyncPatience = time.Minute
+
+// finishPools waits for the requests of all pools, which must have stopped granting permits.
+func (c *Cluster) finishPools(ctx context.Context) error {
+	c.pools.finishing.Add(1)
+	defer c.pools.finishing.Add(-1)
+	if err := c.revokeGrants(ctx, ""); err != nil {
+		return err
+	}
+	return c.programServers().Wait(ctx, asyncPatience)
+}
+
+// closePools implements prestart.Node.DrainPools.
+func (c *Cluster) closePools(ctx context.Context) error {
+	c.pools.finishing.Add(1)
+	c.pools.ledger.Close()
+	pools := c.pools.ledger.Registered()
+	if len(pools) == 0 {
+		return nil
+	}
+
+	err := c.announcePools()
+	if err == nil {
+		err = c.drainEach(ctx, pools)
+	}
+	_ = c.programServers().Wait(ctx, math.MaxInt64) // their stop has more time, and reports what is left
+	return err
+}
+
+// drainEach revokes the permits of the given pools concurrently.
+func (c *Cluster) drainEach(ctx context.Context, pools []string) error {
+	errs := make([]error, len(pools))
+	var all sync.WaitGroup
+	for i, name := range pools {
+		all.Go(func() { errs[i] = c.Pool(name).wrap(c.revokeGrants(ctx, name)) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// announcePools makes the node's metadata follow its ledger.
+func (c *Cluster) announcePools() error {
+	return c.editMeta(context.Background(), func(g *gossip, now time.Time, own map[string]string) error {
+		maps.DeleteFunc(own, func(key, _ string) bool { return strings.HasPrefix(key, hostmeta.PoolPrefix) })
+		if !g.pools.ledger.Withdrawn() {
+			for _, name := range g.pools.ledger.Registered() {
+				own[hostmeta.PoolPrefix+name] = "1"
+			}
+		}
+		return g.setMeta(now, own)
+	})
+}
+
+// programServers returns the servers that the program has started, as opposed to this module.
+func (c *Cluster) programServers() idle.Servers {
+	entities := c.Entities()
+	has := func(name string) bool {
+		label := genserver.Label(name)
+		if label == name {
+			return name != gossipName && name != EndpointName && !strings.HasPrefix(name, "$")
+		}
+		return !slices.ContainsFunc(entities, func(s EntityStats) bool { return "$"+s.Kind == label })
+	}
+	return idle.Servers{Kernel: c.kernel, Has: has}
+}
