@@ -88,8 +88,7 @@ func leastThree(seeds []uint64, hash, floor uint64) [3]uint64 {
 //
 //go:noinline
 func skipDraws(seeds []uint64, hash, limit uint64) int {
-	// The last step of mix64 changes only the low 33 bits, so it can be omitted.
-	limit |= 1<<33 - 1
+	limit |= mixLow
 	m1, m2 := mixFactors[0], mixFactors[1]
 	for i, seed := range seeds {
 		x := (hash ^ seed) * m1
