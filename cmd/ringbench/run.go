@@ -210,7 +210,7 @@ func (e *env) measure(ctx context.Context, c measure.Config) (*result.File, erro
 		Settings: result.Settings{Passes: c.Passes, Time: c.Time, Replicas: c.Replicas, Zones: c.Zones, Weights: c.Weights.String()},
 		Keys: result.Keys{
 			Source: c.Keys.Source(), Format: c.Keys.Format(), Count: c.Keys.Len(), Distinct: c.Keys.Distinct(),
-			Skipped: int(c.Keys.Skips().Total), Digest: measure.Digest(c.Keys),
+			Skipped: int(c.Keys.Skips().Total),
 		},
 	}
 	if t := c.Topology; t != nil {
@@ -218,6 +218,11 @@ func (e *env) measure(ctx context.Context, c measure.Config) (*result.File, erro
 	}
 	return f, e.fill(ctx, f, c.Seed, func(begin func(string, int64), step func(int64)) (*measure.Measured, error) {
 		c.Begin, c.Step = begin, step
+		digest, err := c.Digest(ctx)
+		if err != nil {
+			return nil, err
+		}
+		f.Keys.Digest = digest
 		return measure.Run(ctx, c)
 	})
 }

@@ -37,20 +37,23 @@ func newArena(set *keys.Set, rng *rand.Rand) *arena {
 	return a
 }
 
-// clone copies the keys into new, contiguous memory.
-func (a *arena) clone() []string {
+// clone returns a copy of the keys in new memory.
+func (a *arena) clone() []string { return contiguous(a.keys) }
+
+// contiguous copies keys into new, contiguous memory.
+func contiguous(keys []string) []string {
 	size := 0
-	for _, key := range a.keys {
+	for _, key := range keys {
 		size += len(key)
 	}
 	var text strings.Builder
 	text.Grow(size)
-	for _, key := range a.keys {
+	for _, key := range keys {
 		text.WriteString(key)
 	}
 	all, at := text.String(), 0
-	out := make([]string, len(a.keys))
-	for i, key := range a.keys {
+	out := make([]string, len(keys))
+	for i, key := range keys {
 		out[i] = all[at : at+len(key)]
 		at += len(key)
 	}

@@ -57,7 +57,7 @@ func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
 	for _, n := range c.Entries {
 		steps += len(c.ops(n))
 	}
-	p.begin("count", steps)
+	p.begin("count", int64(steps))
 	for _, n := range c.Entries {
 		if err := ctx.Err(); err != nil {
 			return nil, err

@@ -1,31 +1,35 @@
 package measure
 
 import (
+	"bufio"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 
-	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // Digest returns a digest of the keys and their order, to check that two results
-// measured the same keys.
-func Digest(set *keys.Set) string {
+// measured the same keys. It reports its progress as the phase "digest".
+func (c *Config) Digest(ctx context.Context) (string, error) {
+	set := c.Keys
+	j := &job{ctx: ctx, pace: c.pace(), left: set.Distinct() + set.Len()}
+	j.pace.begin("digest", int64(j.left))
+
 	h := sha256.New()
-	var length [8]byte
-	for i := range set.Distinct() {
-		key := set.Key(i)
-		binary.LittleEndian.PutUint64(length[:], uint64(len(key)))
-		h.Write(length[:])
-		h.Write([]byte(key))
+	w := bufio.NewWriter(h) // writing to a hash never fails
+	number := func(n int) { _, _ = w.Write(binary.LittleEndian.AppendUint64(w.AvailableBuffer(), uint64(n))) }
+	for i := range j.indexes(0, set.Distinct()) {
+		number(len(set.Key(i)))
+		_, _ = w.WriteString(set.Key(i))
 	}
-	for i := range set.Len() {
-		binary.LittleEndian.PutUint64(length[:], uint64(set.Index(i)))
-		h.Write(length[:])
+	for i := range j.indexes(0, set.Len()) {
+		number(set.Index(i))
 	}
-	return hex.EncodeToString(h.Sum(nil)[:8])
+	_ = w.Flush()
+	return hex.EncodeToString(h.Sum(nil)[:8]), j.finish()
 }
 
 // NodesDigest identifies the IDs, weights and zones of nodes, in order.

@@ -37,7 +37,7 @@ type Config struct {
 	Slowdown float64
 
 	// Begin, if set, receives the name and step count of each phase, and Step, if
-	// set, receives its progress.
+	// set, receives its progress, one call at a time.
 	Begin func(what string, steps int64)
 	Step  func(steps int64)
 }

@@ -192,7 +192,8 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; smaller tests cover the concurrent counting of keys")
 	c := config(t, "all", keystest.Generate(t, "seq:n=1000"), measure.Lookup, measure.Build, measure.Replicas)
 	c.Passes = 2
-	steps := int64(0)
+	announced, steps := int64(0), int64(0)
+	c.Begin = func(_ string, n int64) { announced += n }
 	c.Step = func(n int64) { steps += n }
 	m := run(t, c)
 	for _, a := range algo.All() {
@@ -217,8 +218,41 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	if m.Reference.Best <= 0 || m.Reference.Batches == 0 {
 		t.Errorf("reference %+v", m.Reference)
 	}
-	if want := int64(len(algo.All()) + c.Passes); steps != want {
-		t.Errorf("%d steps were told, want %d", steps, want)
+	if steps != announced || steps < int64(len(algo.All())+c.Passes) {
+		t.Errorf("%d steps were reported, want the %d that were announced", steps, announced)
+	}
+}
+
+// One configuration can take a minute on ten million keys.
+func TestCountingReportsProgressAndStopsWithinAConfiguration(t *testing.T) {
+	set := keystest.Generate(t, "seq:n=50000")
+	for _, name := range []string{"ring", "jump", "bounded"} {
+		c := config(t, name, set, measure.Balance)
+		reports := 0
+		c.Step = func(int64) { reports++ }
+		run(t, c)
+		if reports < 10 {
+			t.Errorf("%s: progress was reported %d times, want at least 10", name, reports)
+		}
+
+		ctx, cancel := context.WithCancel(t.Context())
+		c.Step = func(int64) { cancel() }
+		if _, err := measure.Run(ctx, c); !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: Run = %v, want context.Canceled", name, err)
+		}
+		cancel()
+	}
+}
+
+// The load of the owners is a by-product of that of the replicas, if both are counted.
+func TestBalanceIsTheSameWithReplicas(t *testing.T) {
+	set := keystest.Generate(t, "zipf:n=2000,s=1")
+	const algos = "ring,clusterluck,rendezvous,weighted-rendezvous,partition"
+	both := run(t, config(t, algos, set, measure.Balance, measure.Replicas))
+	for _, want := range run(t, config(t, algos, set, measure.Balance)).Rows {
+		if got := value(t, both, want.Algo, want.Metric); got.Value != want.Value {
+			t.Errorf("%s is %v with replicas, and %v without", want.Name(), got.Value, want.Value)
+		}
 	}
 }
 
@@ -274,14 +308,23 @@ func TestEveryRowHasAMetric(t *testing.T) {
 }
 
 func TestDigestDependsOnKeysAndOrder(t *testing.T) {
+	digest := func(spec string) string {
+		c := measure.Config{Keys: keystest.Generate(t, spec)}
+		return testenv.Must(c.Digest(t.Context()))
+	}
+	// Results of earlier releases must compare as having the same keys.
+	if got, want := digest("zipf:n=10000,s=1"), "e53aac252ade8ad1"; got != want {
+		t.Errorf("got the digest %s, want %s", got, want)
+	}
+
 	digests := map[string]string{}
 	for _, spec := range []string{"seq:n=100", "seq:n=101", "uuid:n=100", "zipf:n=100,s=1"} {
-		d := measure.Digest(keystest.Generate(t, spec))
+		d := digest(spec)
 		if other, ok := digests[d]; ok {
 			t.Errorf("%s and %s have the same digest", spec, other)
 		}
 		digests[d] = spec
-		if again := measure.Digest(keystest.Generate(t, spec)); again != d {
+		if again := digest(spec); again != d {
 			t.Errorf("%s has the digests %s and %s", spec, d, again)
 		}
 	}

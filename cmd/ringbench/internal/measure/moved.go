@@ -1,8 +1,9 @@
 package measure
 
 import (
-	"context"
 	"fmt"
+	"iter"
+	"sync"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
@@ -22,8 +23,8 @@ type move struct {
 }
 
 // moved measures key movement when nodes join, leave and change weight.
-func (s *subject) moved(ctx context.Context, p algo.Placement, sample *sample) ([]result.Row, error) {
-	before := sample.owners(p)
+func (s *subject) moved(j *job, p algo.Placement, sample *sample) ([]result.Row, error) {
+	before := sample.owners(j, p)
 	total := 0
 	for _, n := range p.Nodes() {
 		total += s.weightIn(n)
@@ -38,14 +39,14 @@ func (s *subject) moved(ctx context.Context, p algo.Placement, sample *sample) (
 		var sum move
 		trials := 0
 		for trial := range movedTrials {
-			if err := ctx.Err(); err != nil {
+			if err := j.ctx.Err(); err != nil {
 				return nil, err
 			}
 			ch, ok := kind.try(trial, total)
 			if !ok {
 				break
 			}
-			m, err := ch.count(p, before, sample)
+			m, err := ch.count(j, p, before, sample)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", s.algo.Name, err)
 			}
@@ -90,7 +91,7 @@ type change struct {
 }
 
 // count applies the change to a copy of p and compares the owners.
-func (ch change) count(p algo.Placement, before []string, sample *sample) (move, error) {
+func (ch change) count(j *job, p algo.Placement, before []string, sample *sample) (move, error) {
 	after, err := p.Clone()
 	if err != nil {
 		return move{}, err
@@ -99,15 +100,25 @@ func (ch change) count(p algo.Placement, before []string, sample *sample) (move,
 		return move{}, err
 	}
 	m := move{optimum: ch.share * float64(sample.total)}
-	for i, now := range sample.owners(after) {
-		if now == before[i] {
-			continue
+	var mu sync.Mutex
+	j.inParallel(len(before), func(indexes iter.Seq[int]) {
+		moved, needless := 0, 0
+		for i := range indexes {
+			now := after.Owner(sample.keys[i])
+			if now == before[i] {
+				continue
+			}
+			moved += sample.counts[i]
+			if (ch.leave && before[i] != ch.id) || (!ch.leave && now != ch.id) {
+				needless += sample.counts[i]
+			}
 		}
-		m.moved += sample.counts[i]
-		if (ch.leave && before[i] != ch.id) || (!ch.leave && now != ch.id) {
-			m.needless += sample.counts[i]
-		}
-	}
+
+		mu.Lock()
+		defer mu.Unlock()
+		m.moved += moved
+		m.needless += needless
+	})
 	return m, nil
 }
 

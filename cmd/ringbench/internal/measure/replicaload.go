@@ -3,32 +3,28 @@ package measure
 import (
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
-	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/stats"
-	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // notableZoneLoad is the multiple of a zone's fair share from which unequal zones are reported.
 const notableZoneLoad = 1.05
 
-// A replicaRule appends the n replicas of a key.
-type replicaRule func(dst []string, key string, n int) []string
-
-// replicaPeak returns the peak load when a key counts on each of its n replicas. P must be an
+// replicaRule returns the rule by which the replica load of p is counted. P must be an
 // [algo.Replicator].
-func (s *subject) replicaPeak(p algo.Placement, set *keys.Set, n int) result.Row {
-	nodes := p.Nodes()
-	n = min(n, len(nodes))
-	plain := p.(algo.Replicator).AppendOwners
-	rule := plain
+func (s *subject) replicaRule(p algo.Placement) replicaRule {
 	if s.algo.Zones {
-		rule = p.(algo.Zoner).AppendZoneOwners
+		return p.(algo.Zoner).AppendZoneOwners
 	}
-	l := replicaLoad(nodes, rule, set, n)
+	return p.(algo.Replicator).AppendOwners
+}
+
+// replicaPeak returns the peak of l, which is the load of all replicas of p.
+func (s *subject) replicaPeak(j *job, p algo.Placement, l *load) result.Row {
+	set, nodes := s.config.Keys, l.nodes
+	n := min(s.config.Replicas, len(nodes))
 	shares := over(l.keys, l.fair)
 
 	// The variance is that of the owners' peak, with n times as many keys on each node.
@@ -38,38 +34,15 @@ func (s *subject) replicaPeak(p algo.Placement, set *keys.Set, n int) result.Row
 	row.Detail["replicas"] = float64(n)
 
 	if s.algo.Zones {
-		unzoned := func() *load { return replicaLoad(nodes, plain, set, n) }
+		unzoned := func() *load {
+			_, replicas := j.loads(nodes, p.(algo.Replicator).AppendOwners, set, n)
+			return replicas
+		}
 		if forced := l.zoneLoad(n, unzoned); forced >= notableZoneLoad {
 			row.Detail["zone_load"] = forced
 		}
 	}
 	return row
-}
-
-// replicaLoad is like loadOf for all n replicas of each key.
-func replicaLoad(nodes []hashring.Node, rule replicaRule, set *keys.Set, n int) *load {
-	l, index := newLoad(nodes)
-	var mu sync.Mutex
-	parallelRanges(set.Distinct(), func(from, to int) {
-		all, distinct := make([]float64, len(nodes)), make([]float64, len(nodes))
-		var replicas []string
-		for i := from; i < to; i++ {
-			replicas = rule(replicas[:0], set.Key(i), n)
-			for _, id := range replicas {
-				at := index[id]
-				all[at] += float64(set.Count(i))
-				distinct[at]++
-			}
-		}
-
-		mu.Lock()
-		defer mu.Unlock()
-		for at := range nodes {
-			l.keys[at] += all[at]
-			l.distinct[at] += distinct[at]
-		}
-	})
-	return l
 }
 
 // zoneLoad returns the multiple of their fair share that the lightest zones hold because the

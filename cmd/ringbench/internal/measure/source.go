@@ -34,15 +34,17 @@ type pace struct {
 	onStep         func(steps int64)              // or nil
 }
 
-func (p *pace) begin(what string, steps int) {
+func (p *pace) begin(what string, steps int64) {
 	if p.onBegin != nil {
-		p.onBegin(what, int64(steps))
+		p.onBegin(what, steps)
 	}
 }
 
-func (p *pace) step() {
+func (p *pace) step() { p.steps(1) }
+
+func (p *pace) steps(n int) {
 	if p.onStep != nil {
-		p.onStep(1)
+		p.onStep(int64(n))
 	}
 }
 

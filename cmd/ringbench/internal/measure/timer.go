@@ -98,7 +98,7 @@ func (t *timer) rough() bool { return t.pace.time < roughTime }
 // half of the configured passes.
 func (t *timer) measure(ctx context.Context) error {
 	end := time.Now().Add(t.expected() + t.pace.patience)
-	t.pace.begin("measure", t.pace.passes)
+	t.pace.begin("measure", int64(t.pace.passes))
 	for i := range t.pace.passes {
 		if t.pace.patience > 0 && 2*i >= t.pace.passes && time.Now().After(end) {
 			return nil
