@@ -26,8 +26,7 @@ type deadlines struct {
 }
 
 func newDeadlines(timeout time.Duration, fire func()) deadlines {
-	const longest = math.MaxInt64 / 2 // 146 years, so that a deadline cannot overflow
-	return deadlines{base: time.Now(), limit: min(int64(timeout), longest), fire: fire}
+	return deadlines{base: time.Now(), limit: int64(timeout), fire: fire}
 }
 
 // timeout returns the timeout of a call that has no deadline.

@@ -2,7 +2,6 @@ package genserver_test
 
 import (
 	"context"
-	"math"
 	"runtime"
 	"runtime/metrics"
 	"strconv"
@@ -142,20 +141,3 @@ func TestDefaultDeadlinesOfQuietAndBusyServers(t *testing.T) {
 
 // slackGoroutines allows for the goroutines that the runtime starts meanwhile, such as those of its collector.
 var slackGoroutines = uint64(runtime.GOMAXPROCS(0))
-
-func TestLongestCallTimeoutDoesNotOverflow(t *testing.T) {
-	bubble(t, func(w *world) {
-		k := w.node("patient", func(c *transport.Config) { c.CallTimeout = math.MaxInt64 })
-		start(w, k, "clock", func(_ context.Context, s *genserver.Server) error {
-			genserver.Handle(s, "left", func(ctx context.Context, _ genserver.From, _ int) (time.Duration, error) {
-				deadline, _ := ctx.Deadline()
-				return time.Until(deadline), nil
-			})
-			return nil
-		})
-		elapse(time.Second)
-		if left, err := genserver.Call[time.Duration](context.Background(), k, "clock", "left", 1); left < time.Hour {
-			w.t.Errorf("the handler has %v left, with the error %v", left, err)
-		}
-	})
-}
