@@ -87,6 +87,15 @@ func TestDatabaseRegressions(t *testing.T) {
 	}
 }
 
+// An evicted seed returns with newcomers. Their ring contests the eviction, and the merge undoes it (I26).
+func TestSeedingRegressions(t *testing.T) {
+	for _, seed := range []uint64{531686072846, 412737761001, 608692185250} {
+		if failure := playStrictly(family(t, "seeds").Draw(seed)); failure != nil {
+			t.Error(failure)
+		}
+	}
+}
+
 func TestForkRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a third ring inserts the members of the larger side":   612508203001,
@@ -113,6 +122,7 @@ func TestForkRegressions(t *testing.T) {
 		"it then changes sides, and reports both exits":         60415725019,
 		"a node that has just started is met across a fork":     1798905731,
 		"a reload drops the insertion that undid a removal":     1798931810,
+		"a node that stays out refers the client":               909608918024,
 	} {
 		if failure := playStrictly(family(t, "forks").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)

@@ -51,6 +51,8 @@ func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 		{"a member loses an insertion by the losing side", 662145306804, sim.NothingLost},
 		// The ring cannot keep those removals, because one could put out a member of the winning side.
 		{"a third ring loses a removal by the losing side", 402376301709, sim.NothingLost},
+		// The member is forgotten while it is down, and inserted again. After its reload, it merges an old exit of its own.
+		{"a collected exit returns with an insertion", 738581298811, sim.NoReturn},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -1,0 +1,71 @@
+package scenario_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A node that had saved only the earlier process of a member would take the later one for a possible
+// duplicate. Each of the two would then wait half a probe interval for the other's dial.
+func TestRestartAfterThatOfAMemberDelaysNoCall(t *testing.T) {
+	bubble(t, clustertest.Config{}, 2, func(w *world) {
+		elapse(10 * time.Second)
+		w.Restart("n1")
+		elapse(10 * time.Second)
+		n2 := w.Restart("n2")
+
+		began := time.Now()
+		_, err := genserver.Call[string](w.Context(), n2.Kernel(), "id@n1", "id", struct{}{})
+		if took := time.Since(began); err != nil || took > 250*time.Millisecond {
+			w.Errorf("the call took %v, and ended with %v", took, err)
+		}
+	}, serveID)
+}
+
+// The only seed leaves, and restarts after the other member has stopped.
+func TestSeedThatLeftLogsWhyItStaysUnready(t *testing.T) {
+	const warning = "no seed or member has admitted it again"
+	observed(t, 2, func(c *membership.Config) { c.Join = []string{"n1:7022"} }, func(w *world, a *audience) {
+		w.leave("n1")
+		elapse(2 * time.Second)
+		w.Kill("n2")
+		w.Restart("n1")
+		warnings := &a.latest["n1"].warnings
+		elapse(90 * time.Second)
+		if got := warnings.count(warning); got != 0 {
+			w.Errorf("got %d warnings while a member could still dial it", got)
+		}
+
+		elapse(5 * time.Minute)
+		if got := warnings.count(warning); got != 1 {
+			w.Errorf("got %d warnings, want 1", got)
+		}
+	})
+}
+
+// The only seed was removed, and learns that from a member after a restart without its disk.
+func TestRemovedSeedLeadsANewClientToTheCluster(t *testing.T) {
+	config := func(c *membership.Config) {
+		seededByN1(c)
+		c.Discover = nil // which would give a client the addresses of all nodes
+	}
+	observed(t, 3, config, func(w *world, a *audience) {
+		w.Kill("n1")
+		w.ok("remove", w.Node("n2").Remove(w.Context(), "n1"))
+		w.Restart("n1")
+		elapse(settlesIn)
+		if got := a.latest["n1"].warnings.count("staying standalone"); got != 1 {
+			w.Errorf("the seed has logged its removal %d times, want once", got)
+		}
+
+		client := w.AddClient("web")
+		elapse(5 * time.Second)
+		if got := ids(client); got != "n2 n3" {
+			w.Errorf("the client has the ring [%s], want [n2 n3]", got)
+		}
+	})
+}
