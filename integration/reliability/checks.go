@@ -39,10 +39,10 @@ var checks = []check{
 		command: long + "-run RulesHold ./membership/internal/modelcheck -long",
 		shown:   "{transitions} transitions"},
 	{name: "membership-faults", alias: "nodes",
-		what:    "In-process clusters converge after faults, keep every confirmed change, and handle or report every cast",
+		what: "In-process clusters converge after faults, keep every confirmed change, and handle or report every cast",
 		command: long + "-run TestSeedsWithLongWork ./membership -long=moderate && " +
 			long + "-run 'TestSeeds|TestSchedules' ./membership/internal/scenario -long=moderate -first-schedule 2741000 -schedules 300",
-		shown:   "{seeds} fault schedules"},
+		shown: "{seeds} fault schedules"},
 	{name: "pool-rollout",
 		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts of each of six kinds",
 		command: long + "-parallel 6 -tags rollout -run TestRolloutsOfAPool ./cmd/clusterluck/internal/harness/lan",

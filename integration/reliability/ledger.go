@@ -68,23 +68,35 @@ const intro = `# Reliability
 
 This page records the latest long run of each check, at the commit that its row names. A single violation fails a row, which then says
 **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
-The last column gives the first seed of each range that is known to have failed in another run. The causes in bold remain.
+A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
-| check | claim | tested with | violations | commit | ranges that have failed |
-|---|---|---|---|---|---|
+| check | claim | tested with | violations | commit |
+|---|---|---|---|---|
+`
+
+const limits = `
+## Known limits
+
+A new range of seeds can fail for these reasons, even where its row shows no violation:
+
+- **An operator's change to the ring can be lost or undone during a fork**, in which two sides of a partition have evicted each other.
+  The cluster still converges. About one seed of membership-forks in 9,000 meets this limit (2 of 17,999), so most ranges of 20,000 fail.
+- **A node that has left can be forgotten early**, after a partition that outlasts ` + "`ForgetAfter`" + `. No key moves, and the ring ends with the
+  right members. Of 191,337 seeds of the simulator, one of membership-database met this limit.
+- **A call among separated replicas can time out** without any fault, while [another replica runs jobs of its key](docs/reference/networks.md#without-a-network).
+  That occasionally fails one of the entities' schedules without faults.
+
+One outcome is counted, but is no violation. During a fork, a node can *misjudge its side*, and leave the larger one. It is a violation
+only if the node knew that its side was larger, or if the cluster does not converge.
+[Testing](docs/internals/testing.md#limits-of-the-protocol) describes the limits of membership.
 `
 
 const usage = `
-One outcome is counted, but is no violation. When two sides of a partition have evicted each other, a node can *misjudge its side*, and
-leave the larger one. It is a violation only if the node knew that its side was larger, or if the cluster does not converge.
-[Testing](docs/internals/testing.md#limits-of-the-protocol) describes this, and the violations that new seeds can still find.
-
 ## Repeating a check
 
 ` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
-Each run of the simulator draws a new range of seeds. Runs outside that command change no row, so add any range that fails to
-[failed.go](integration/reliability/failed.go). A seed that has led to a fix becomes a regression test.
-The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
+Each run of the simulator draws a new range of seeds. The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
+A seed that has led to a fix becomes a regression test.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.
 The check pool-rollout needs root too.
@@ -100,12 +112,12 @@ func (l ledger) markdown() string {
 	for _, c := range checks {
 		i := slices.IndexFunc(l, func(e entry) bool { return e.Check == c.name })
 		if i < 0 {
-			fmt.Fprintf(&b, "| %s | %s | not run yet | | | %s |\n", c.name, c.what, failedRanges[c.name])
+			fmt.Fprintf(&b, "| %s | %s | not run yet | | |\n", c.name, c.what)
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].violations(), l[i].Commit, failedRanges[c.name])
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].violations(), l[i].Commit)
 	}
-	b.WriteString(usage + "```sh\n")
+	b.WriteString(limits + usage + "```sh\n")
 	for _, e := range l {
 		fmt.Fprintf(&b, "%s # %s, %v\n", e.Command, e.Check, (time.Duration(e.Seconds) * time.Second).Round(time.Second))
 	}
