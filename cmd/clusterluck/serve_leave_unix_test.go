@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// A deployment runs the recipe for changing pod names in docs/how-to/deploy-on-kubernetes.md as local processes.
+// A deployment runs serve as local processes, with the settings of deploy/service for pods whose names change.
 type deployment struct {
 	t      *testing.T
 	args   []string
@@ -26,27 +26,28 @@ type deployment struct {
 }
 
 func newDeployment(t *testing.T) *deployment {
-	_, section, _ := strings.Cut(deployed(t, "../docs/how-to/deploy-on-kubernetes.md"), "## Pods whose names change")
-	m := regexp.MustCompile(`args:\n\s+- serve\n((?:\s+- \S+\n)+)`).FindStringSubmatch(section)
-	if m == nil {
-		t.Fatal("docs/how-to/deploy-on-kubernetes.md has no arguments for pods whose names change")
+	manifest := deployed(t, "service/deployment.yaml")
+	args := []string{"--host", "127.0.0.1", "--port", "0", "--http", "off", "--log-format", "text"}
+	for _, flag := range []string{"leave-on-exit", "evict-after", "evict-quorum", "readmit", "forget-after"} {
+		variable := "CLUSTERLUCK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+		m := regexp.MustCompile(`name: ` + variable + `, value: "?(\w+)`).FindStringSubmatch(manifest)
+		if m == nil {
+			t.Fatalf("deploy/service/deployment.yaml does not set %s", variable)
+		}
+		args = append(args, "--"+flag+"="+m[1])
 	}
-	return &deployment{t: t, args: strings.Fields(strings.ReplaceAll(m[1], "- ", "")), cookie: cookieFile(t), pods: make(map[string]*process)}
+	return &deployment{t: t, args: args, cookie: cookieFile(t), pods: make(map[string]*process)}
 }
 
 // start runs a pod. The addresses of the running pods stand in for the service's DNS name.
 func (d *deployment) start(name string, extra ...string) {
 	d.t.Helper()
-	var seeds, args []string
+	var seeds []string
 	for _, p := range d.pods {
 		seeds = append(seeds, p.addr)
 	}
-	local := strings.NewReplacer("$(POD_NAME)", name, "$(POD_IP)", "127.0.0.1", "clusterluck:7022", strings.Join(seeds, ","),
-		"/secret/cookie", d.cookie, "/secret/token", "")
-	for _, arg := range d.args {
-		args = append(args, local.Replace(arg))
-	}
-	d.pods[name] = startServe(d.t, slices.Concat(args, []string{"--port", "0", "--http", "off", "--log-format", "text"}, extra)...)
+	own := []string{"--id=" + name, "--meet=" + strings.Join(seeds, ","), "--cookie-file=" + d.cookie}
+	d.pods[name] = startServe(d.t, slices.Concat(d.args, own, extra)...)
 }
 
 func (d *deployment) signal(name string, s syscall.Signal) {
