@@ -119,7 +119,7 @@ type ringFlags struct {
 func (r *ringFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&r.layout, "layout", "", "ring layout, if the topology does not specify it: v1 or clusterluck (default v1)")
 	flags.IntVar(&r.points, "points", 0, "points (virtual nodes) per unit of weight, if the topology does not specify them (default 160, or 54 for clusterluck output)")
-	flags.IntVar(&r.probes, "probes", 0, "probes per lookup, if the topology does not specify them (default 1)")
+	flags.IntVar(&r.probes, "probes", 0, "probes per lookup, if the topology does not specify them; replicated data needs one (default 1)")
 }
 
 // loadTopology reads a topology and builds its ring, unless that is too large.

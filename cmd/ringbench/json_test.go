@@ -54,6 +54,10 @@ func TestJSONFieldsAreStable(t *testing.T) {
 .nodes[].id string .nodes[].share_from float64 .nodes[].share_to float64 .nodes[].weight_from float64 .nodes[].weight_to float64
 .optimum_share float64 .seed float64 .to.fingerprint string .units.moved_share string .version float64`},
 		{"plan --from old.txt --to new.txt --probes 2 --json", 0, ".flows null .needless_share null .moved_share float64"},
+		{"plan --from three_zones.txt --to four_zones.txt --rf 2 --keys zipf:n=100 --json", 0, `.from.zones[].name string
+.to.zones[].nodes float64 .to.zones[].weight float64 .replicas.rule string .replicas.no_survivor_share float64
+.replicas.keys.no_survivor_distinct_keys float64 .replicas.keys.peak_load.from float64 .replicas.keys.peak_load.to float64
+.replicas.keys.peak_load.node string .replicas.keys.distinct_peak_load.to float64`},
 		{"replay --trace zipf:n=1e3 --topology old.txt --churn churn.ndjson --bounded 1.25 --json", 0, `.bound float64 .command string
 .distinct_keys float64 .diverted_keys float64 .events[].at_key float64 .events[].id string .events[].keys_after float64
 .events[].moved_distinct_keys float64 .events[].moved_is_exact bool .events[].moved_keys_after float64 .events[].moved_share float64
@@ -78,6 +82,7 @@ func TestJSONFieldsAreStable(t *testing.T) {
 .rows[].points float64 .rows[].probes float64 .rows[].samples[] float64 .rows[].spread.error float64
 .rows[].spread.halves float64 .rows[].spread.twins float64 .rows[].unit string .rows[].value float64 .rows[].weights string
 .schema string .settings.passes float64 .settings.replicas float64 .settings.seconds float64 .settings.time_ns float64
+.settings.clusters[].nodes float64 .settings.clusters[].zones[].name string .rows[].rule string
 .settings.weights string .settings.zones float64 .version string .words[] string`},
 		{"compare result_a.json result_b.json --output json", 0, `.command string .new string .old string .rows[].better string
 .rows[].config string .rows[].delta float64 .rows[].exact bool .rows[].high float64 .rows[].limit float64 .rows[].low float64

@@ -33,7 +33,7 @@ func (e *env) readNodes(path string, k keyFlags) (*topology.Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	if active := activeNodes(t); len(active) < len(t.Nodes) {
+	if active := activeNodes(t.Nodes, t.Partitions); len(active) < len(t.Nodes) {
 		e.note("%s: using %d of %d nodes; the others hold no partition, and count as drained", t.Name, len(active), len(t.Nodes))
 		t.Nodes = active
 	}
@@ -43,12 +43,26 @@ func (e *env) readNodes(path string, k keyFlags) (*topology.Topology, error) {
 	return t, nil
 }
 
-// activeNodes returns the nodes of t without those that are drained. A partition table does not
+// warnOfUnknownZones warns of each input whose format cannot hold the zones on which the figures
+// for that many replicas depend.
+func (e *env) warnOfUnknownZones(replicas int, inputs ...*topology.Topology) {
+	for _, t := range slices.Compact(inputs) {
+		if !t.ZonesUnknown || replicas == 1 {
+			continue
+		}
+		remedy := `if the nodes have any, list them as "id weight zone"`
+		if t.Cluster {
+			remedy = "if the cluster has any, use the output of clusterluck members"
+		}
+		e.note("%s: warning: this format has no zones, so the replica figures assume none; %s", t.Name, remedy)
+	}
+}
+
+// activeNodes returns the nodes that are not drained in table, which may be nil. A table does not
 // record a drain, so an empty node counts as drained unless the table is too small for all nodes.
-func activeNodes(t *topology.Topology) []hashring.Node {
-	table := t.Partitions
+func activeNodes(nodes []hashring.Node, table *hashring.PartitionTable) []hashring.Node {
 	if table == nil || table.Partitions()*table.Replicas() < table.Len() {
-		return t.Nodes
+		return nodes
 	}
 	holds := make(map[string]bool)
 	var replicas []string
@@ -58,5 +72,5 @@ func activeNodes(t *topology.Topology) []hashring.Node {
 			holds[id] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(t.Nodes), func(n hashring.Node) bool { return !holds[n.ID] })
+	return slices.DeleteFunc(slices.Clone(nodes), func(n hashring.Node) bool { return !holds[n.ID] })
 }

@@ -93,6 +93,12 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	if err := plan.MovesFit(result, p.json); err != nil {
 		return cli.Usagef("%w", err)
 	}
+	setZones(&result.From, from, activeNodes(from.Nodes, before))
+	setZones(&result.To, to, activeNodes(to.Nodes, after))
+	e.warnOfUnknownZones(after.Replicas(), from, to)
+	if n := result.Table.NoSurvivor; n > 0 {
+		e.note("warning: no replica survives for %s, so readers find no copy until the data has moved; --steps shows a safe order", plural(n, "partition"))
+	}
 	e.checkBalance(to, p.table.drain, after.Replicas(), result.Table.Nodes)
 	if from.Partitions != nil && after != to.Partitions {
 		e.checkRefill(result)
@@ -118,6 +124,11 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 func (e *env) checkTableFlags(cmd *cobra.Command, p *planCommand, from, to *topology.Topology) error {
 	if err := e.rejectFlags(cmd, "applies only to a ring, not to a partition table", "layout", "points", "probes"); err != nil {
 		return err
+	}
+	if p.balanced {
+		if err := e.rejectFlags(cmd, "applies only to a ring; a partition table always spreads its replicas evenly", "balanced"); err != nil {
+			return err
+		}
 	}
 	for _, t := range slices.Compact([]*topology.Topology{from, to}) {
 		if t.Stated != (topology.Stated{}) || t.Cluster || t.System.Scheme != 0 {
@@ -261,7 +272,7 @@ func writeTable(path string, table *hashring.PartitionTable) error {
 // writePartitionPlan prints the plan of a partition table.
 func writePartitionPlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	t, c := &printer{w: w}, p.Table
-	t.line("%s -> %s", describeSide(p.From), describeSide(p.To))
+	describeTables(t, p.From, p.To)
 	t.line("")
 	t.table([][]string{
 		{"copies", report.Group(c.Copies), "replicas that a node must receive"},
@@ -295,6 +306,13 @@ func writePartitionPlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 		t.line("If the partitions hold data, add --steps for a plan that keeps it available.")
 	}
 	return t.err
+}
+
+// describeTables prints the two sides of a plan for partition tables, and the rule for their replicas.
+func describeTables(t *printer, from, to plan.Side) {
+	t.line("%s -> %s", describeSide(from), describeSide(to))
+	planZones(t, from, to)
+	t.line("Replicas are spread evenly over zones. The figures count partitions, not keys.")
 }
 
 // writeTableNodes lists the nodes that receive and release the most replicas.

@@ -36,7 +36,7 @@ func (e *env) planSchemes(cmd *cobra.Command, p *planCommand) error {
 			return cli.Usagef("--%s applies only to the ring, and neither side uses it; options of a scheme follow its name, as in groupcache:points=100", name)
 		}
 	}
-	if err := e.rejectFlags(cmd, "cannot be combined with a scheme, whose plan covers owners only", "rf"); err != nil {
+	if err := e.rejectFlags(cmd, "cannot be combined with a scheme, whose plan covers owners only", "rf", "balanced"); err != nil {
 		return err
 	}
 	const encodedOnly = "cannot be combined with a scheme; write the table with plan --partitions --write, and pass that file"
@@ -165,7 +165,7 @@ func writeSample(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	t.line("needless  %9s  between nodes whose weights did not change", percent(*p.Needless))
 	t.line("")
 	planNodes(t, p, top)
-	planFlows(t, p.Flows, top)
+	planFlows(t, "keys that change owner, as shares of the sample:", p.Flows, top)
 	planHot(t, k)
 	for _, s := range []plan.Side{p.From, p.To} {
 		if s.Ties > 0 {

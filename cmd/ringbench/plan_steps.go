@@ -69,7 +69,10 @@ func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before hashring.Assi
 		return err
 	}
 	e.checkMigration(m)
-	e.checkBalance(to, slices.Concat(planner.Draining, planner.Dead), m.Replicas, m.Nodes)
+	excluded := slices.Concat(planner.Draining, planner.Dead)
+	e.checkBalance(to, excluded, m.Replicas, m.Nodes)
+	e.warnOfUnknownZones(m.Replicas, from, to)
+
 	if p.table.write != "" {
 		after, err := m.Result.Table(to.Nodes)
 		if err != nil {
@@ -80,17 +83,36 @@ func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before hashring.Assi
 		}
 		e.note("wrote %s, which is valid after the last step", p.table.write)
 	}
-	if p.json {
-		return writeJSON(e.stdout, stepsJSON{Command: "plan", Version: 1, From: side, Migration: m})
-	}
+
 	after := plan.Side{Name: to.Name, Nodes: len(to.Nodes), Partitions: m.Partitions, Replicas: m.Replicas}
+	setZonesBefore(&side, from, to, planner.Nodes)
+	setZones(&after, to, slices.DeleteFunc(slices.Clone(to.Nodes), func(n hashring.Node) bool { return slices.Contains(excluded, n.ID) }))
+	if p.json {
+		return writeJSON(e.stdout, stepsJSON{Command: "plan", Version: 1, From: side, To: after, Migration: m})
+	}
 	return writeMigration(e.stdout, side, after, m, p.top)
+}
+
+// setZonesBefore records the zones before the first step. An assignment stores none, so its
+// holders have the zones of the planner's nodes, which come from to.
+func setZonesBefore(side *plan.Side, from, to *topology.Topology, planned []hashring.Node) {
+	if from.Assignment == nil {
+		setZones(side, from, activeNodes(from.Nodes, from.Partitions))
+		return
+	}
+
+	holds := make(map[string]bool)
+	for _, n := range from.Nodes {
+		holds[n.ID] = true
+	}
+	setZones(side, to, slices.DeleteFunc(slices.Clone(planned), func(n hashring.Node) bool { return !holds[n.ID] }))
 }
 
 type stepsJSON struct {
 	Command string    `json:"command"`
 	Version int       `json:"version"`
 	From    plan.Side `json:"from"`
+	To      plan.Side `json:"to"`
 	*plan.Migration
 }
 
@@ -152,7 +174,7 @@ func (e *env) checkMigration(m *plan.Migration) {
 // writeMigration prints the steps of a planner.
 func writeMigration(w io.Writer, from, to plan.Side, m *plan.Migration, top int) error {
 	t := &printer{w: w}
-	t.line("%s -> %s", describeSide(from), describeSide(to))
+	describeTables(t, from, to)
 	t.line("")
 	if m.Partitions != from.Partitions {
 		t.line("First split each partition into %d on its nodes. The steps use the new numbers.", m.Partitions/from.Partitions)

@@ -28,7 +28,7 @@ func writePlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	}
 	t.line("")
 	planNodes(t, p, top)
-	planFlows(t, p.Flows, top)
+	planFlows(t, "keys that change owner, as shares of all keys:", p.Flows, top)
 	if p.Keys != nil {
 		planKeys(t, p, seed)
 	}
@@ -36,7 +36,7 @@ func writePlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 		planReplicas(t, p, top)
 	}
 	t.line("%s", planVerdict(p))
-	t.line("%s", replicaVerdict(p.Replicas))
+	t.line("%s", replicaVerdict(p))
 	return t.err
 }
 
@@ -77,10 +77,12 @@ func weightText(w int) string {
 
 // planFlows prints the flows of keys between nodes: as a matrix if it is small, and
 // otherwise as a list of the largest flows.
-func planFlows(t *printer, flows []plan.Flow, top int) {
+func planFlows(t *printer, title string, flows []plan.Flow, top int) {
 	if len(flows) == 0 {
 		return
 	}
+	t.line("%s", title)
+
 	const maxRows, maxColumns = 12, 8
 	froms, tos := flowEnds(flows[:min(len(flows), maxRows*maxColumns+1)]) // enough to overflow the matrix
 	if len(froms) <= maxRows && len(tos) <= maxColumns {

@@ -67,9 +67,59 @@ func TestPeakReplicaLoadIsReportedLimitedAndCompared(t *testing.T) {
 		}
 	}
 
+	if stdout, _ := expect(t, 0, "report three.json"); !strings.Contains(stdout, "3 nodes in zone0, 3 in zone1, 1 in zone2") {
+		t.Errorf("the stored result lacks its zones:\n%s", stdout)
+	}
+
 	expect(t, 0, runReplicas+" --rf 2 -o two.json")
 	if stdout, _ := expect(t, 0, "compare two.json three.json"); !strings.Contains(stdout, "another replication factor") {
 		t.Errorf("compare judges the loads of different replication factors:\n%s", stdout)
+	}
+}
+
+func TestWarningsAboutReplicas(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{
+		"status": "NODE  STATE  WEIGHT  OWNS\na  alive  3  50%\nb  alive  3  50%\n",
+		"listed": "NODE  STATE  WEIGHT  ZONE\na  alive  3  -\nb  alive  3  -\n",
+		"nginx":  "upstream u {\n  server a:80;\n  server b:80;\n}\n",
+		"other":  "x\ny\n",
+		"six":    zonedNodes(6), "five": zonedNodes(5), "four": zonedNodes(4),
+		"uneven": zonedNodes(3, 2, 2), "even": zonedNodes(2, 2, 2),
+	})
+	const zones, survivor, rules = "this format has no zones", "readers find no copy", "add --balanced"
+	const run = "run --algo ring --probes 1 --keys seq:n=99 --rf 2" + quick
+	for command, want := range map[string]string{
+		"plan --from status --to listed --rf 2":                        zones,
+		"plan --from listed --to status --rf 2 --json":                 zones,
+		"plan --from nginx --to nginx --rf 2":                          zones,
+		"plan --from status --to status --rf 2 --partitions 8":         zones,
+		"plan --from status --to status --rf 2 --partitions 8 --steps": zones,
+		"plan --from status --to status --rf 1":                        "",
+		"plan --from status --to status":                               "",
+		"plan --from listed --to listed --rf 2":                        "",
+		run + " --topology status --only replicas":                     zones,
+		run + " --topology status --only balance":                      "",
+
+		"plan --from six --to five --rf 2":                   "",
+		"plan --from six --to five --rf 1":                   survivor,
+		"plan --from six --to five --rf 2 --probes 2 --json": survivor,
+		"plan --from six --to four --rf 2":                   survivor,
+		"plan --from six --to four --rf 3":                   "",
+		"plan --from six --to other --rf 2 --partitions 8":   survivor,
+
+		"plan --from uneven --to even --rf 5":            rules,
+		"plan --from even --to uneven --rf 5":            rules,
+		"plan --from even --to uneven --rf 5 --balanced": "",
+		"plan --from even --to uneven --rf 4":            "",
+		"plan --from even --to even --rf 5":              "",
+	} {
+		_, stderr := expect(t, 0, command)
+		for _, warning := range []string{zones, survivor, rules} {
+			if got := strings.Contains(stderr, warning); got != (warning == want) {
+				t.Errorf("%s: warns %q: %v, want the opposite:\n%s", command, warning, got, stderr)
+			}
+		}
 	}
 }
 

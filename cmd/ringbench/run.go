@@ -28,7 +28,10 @@ of it. Peak load is the busiest owner's load divided by its fair share. Replica 
 metric peak-replica, is the same with each key on all its --rf replicas. Needless moves
 are keys that moved between unchanged nodes. The recommendation skips algorithms that
 have a limit, such as removing only the last node or moving keys needlessly. Among the
-rest, doubling the lookup time must lower the peak load by 5%.
+rest, doubling the lookup time must lower the peak load by 5%. If replicas are
+measured, it also skips rings with several probes and algorithms that have no replicas
+or ignore zones; the summary then names the choice for data without replicas too. An
+algorithm that ignores zones is not ranked by its replica load.
 
 Timings exclude batches that were disturbed by other load on the CPU. If too few
 batches remain, run keeps measuring for up to --patience. Even on a quiet machine,
@@ -80,7 +83,7 @@ func newRunCommand(e *env) *cobra.Command {
 	flags.StringVar(&r.algos, "algo", "ring,jump,rendezvous,maglev", "algorithms to measure; all omits the schemes of other systems; see ringbench list")
 	flags.StringSliceVar(&r.nodes, "nodes", []string{"10", "100", "1000"}, "cluster sizes, in nodes")
 	flags.StringSliceVar(&r.points, "points", []string{"160"}, "points (virtual nodes) per unit of weight, for rings")
-	flags.StringSliceVar(&r.probes, "probes", []string{"1", "2"}, "probes per lookup, for rings")
+	flags.StringSliceVar(&r.probes, "probes", []string{"1", "2"}, "probes per lookup, for rings; replicated data needs one")
 	r.keys.add(flags, "words")
 	flags.IntVar(&r.replicas, "rf", 3, "replication factor: the number of nodes in a preference list")
 	flags.IntVar(&r.zones, "zones", 3, "number of zones; nodes are assigned round-robin")
@@ -201,6 +204,9 @@ func (e *env) useTopology(cmd *cobra.Command, r *runCommand, c *measure.Config) 
 	if t.Partitions != nil && !e.given(cmd, "rf") {
 		c.Replicas = t.Partitions.Replicas()
 	}
+	if slices.Contains(c.Groups, measure.Replicas) {
+		e.warnOfUnknownZones(c.Replicas, t)
+	}
 	return nil
 }
 
@@ -223,7 +229,12 @@ func (e *env) measure(ctx context.Context, c measure.Config) (*result.File, erro
 			return nil, err
 		}
 		f.Keys.Digest = digest
-		return measure.Run(ctx, c)
+
+		m, err := measure.Run(ctx, c)
+		if err == nil { // so the nodes fit in memory
+			f.Settings.Clusters = c.Clusters()
+		}
+		return m, err
 	})
 }
 

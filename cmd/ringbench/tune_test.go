@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/tune"
 )
 
@@ -35,6 +36,26 @@ func TestTuneChoosesTheCheapest(t *testing.T) {
 				t.Errorf("the best is %+v, want %+v", rep.Best, rep.Candidates[tt.best])
 			}
 		})
+	}
+}
+
+func TestTuneAdvisesOneProbeForReplicas(t *testing.T) {
+	ring := func(points, probes int, reached bool) tuned {
+		c := tune.Candidate{Setting: algo.Setting{Points: points, Probes: probes}, Reached: reached}
+		return tuned{Candidate: c, Bytes: float64(points)}
+	}
+	for want, candidates := range map[string][]tuned{
+		"For replicas, use 900 points and 1 probe.": {ring(900, 1, true), ring(300, 2, true)},
+		"No tested setting with 1 probe":            {ring(900, 1, false), ring(300, 2, true)},
+		"run tune with --probes 1":                  {ring(300, 2, true)},
+		"":                                          {ring(100, 1, true), ring(300, 2, true)},
+	} {
+		rep := &tuneReport{Candidates: candidates}
+		rep.choose("memory")
+		text := strings.Join(rep.Words, " ")
+		if !strings.Contains(text, want) || strings.Contains(text, "does not suit replicated data") != (want != "") {
+			t.Errorf("got %q, want the advice %q", text, want)
+		}
 	}
 }
 

@@ -53,6 +53,7 @@ type Algorithm struct {
 	Unequal  bool    // replaces equal weights with 1, 2, 3 in rotation
 	Replicas bool    // has preference lists
 	Zones    bool    // spreads replicas over zones
+	Rule     string  // the method whose replicas are counted; "" without Replicas
 	Arcs     bool    // nodes own arcs whose length is known exactly
 	Removal  Removal // which nodes can be removed
 	Moves    bool    // the owner of a key depends on the nodes alone

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -28,7 +29,7 @@ func rendezvous() *Algorithm {
 		Title:   "rendezvous hash, highest random weight (Thaler and Ravishankar 1998)",
 		Use:     "up to a few dozen nodes, when even load and simple state matter more than speed",
 		Limits:  "a lookup scores every node, so its time is linear in the number of nodes",
-		Weights: true, Replicas: true, Removal: RemoveAny, Moves: true, linear: true,
+		Weights: true, Replicas: true, Rule: zones.RuleIgnore, Removal: RemoveAny, Moves: true, linear: true,
 		make: newRendezvous,
 	}
 }
@@ -39,7 +40,7 @@ func weightedRendezvous() *Algorithm {
 		Title:   "weighted rendezvous hash",
 		Use:     "a few nodes whose load must closely match their weights",
 		Limits:  "a lookup computes a score and a logarithm for every node; equal weights are replaced by 1,2,3 in rotation",
-		Weights: true, Unequal: true, Replicas: true, Removal: RemoveAny, Moves: true, linear: true,
+		Weights: true, Unequal: true, Replicas: true, Rule: zones.RuleIgnore, Removal: RemoveAny, Moves: true, linear: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRendezvous(unequal(nodes), s)
 		},

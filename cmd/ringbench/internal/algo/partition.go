@@ -3,6 +3,7 @@ package algo
 import (
 	"fmt"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -19,7 +20,7 @@ func partition() *Algorithm {
 		Title:   "partition table of 16,384 partitions, computed from the nodes alone",
 		Use:     "a fixed set of shards; every node holds its share to within one shard, with replicas spread evenly over zones",
 		Limits:  "a change moves some shards between unchanged nodes, unless the previous table is stored and rebalanced",
-		Weights: true, Replicas: true, Zones: true, Removal: RemoveAny, Moves: true, tableBytes: 4 * partitions * hashring.MaxReplicas,
+		Weights: true, Replicas: true, Zones: true, Rule: zones.RuleTable, Removal: RemoveAny, Moves: true, tableBytes: 4 * partitions * hashring.MaxReplicas,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			if len(nodes) > maxPartitionNodes {
 				return nil, fmt.Errorf("%d partitions are measured only up to the limit of %d nodes", partitions, maxPartitionNodes)

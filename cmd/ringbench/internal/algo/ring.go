@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -12,8 +13,8 @@ func ring() *Algorithm {
 		Name:   "ring",
 		Title:  "hash ring, layout v1",
 		Use:    "the default choice; nodes can join and leave in any order, and have weights and replicas",
-		Limits: "balance costs memory: load deviation falls with the square root of the number of points (virtual nodes)",
-		Points: true, Probes: true, Weights: true, Replicas: true, Zones: true, Arcs: true,
+		Limits: "balance costs memory: load deviation falls with the square root of the number of points (virtual nodes); replicated data needs one probe",
+		Points: true, Probes: true, Weights: true, Replicas: true, Zones: true, Rule: zones.RuleDistinct, Arcs: true,
 		Removal: RemoveAny, Moves: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRing(nodes, s, hashring.V1)
@@ -27,7 +28,7 @@ func clusterluckRing() *Algorithm {
 		Title:  "hash ring, layout of the JavaScript clusterluck (SHA-256)",
 		Use:    "a ring that must place keys exactly as the JavaScript library does",
 		Limits: "one SHA-256 per key and per point, so lookups and builds are slower than with layout v1",
-		Points: true, Weights: true, Replicas: true, Zones: true, Arcs: true,
+		Points: true, Weights: true, Replicas: true, Zones: true, Rule: zones.RuleDistinct, Arcs: true,
 		Removal: RemoveAny, Moves: true, fixed: Setting{Probes: 1},
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRing(nodes, s, hashring.Clusterluck)

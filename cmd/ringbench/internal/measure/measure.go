@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -44,13 +45,9 @@ type Config struct {
 
 // SetTopology makes c measure the nodes of t instead of numbered ones.
 func (c *Config) SetTopology(t *topology.Topology) {
-	zones := make(map[string]bool)
-	for _, n := range t.Nodes {
-		zones[n.Zone] = true
-	}
 	c.Topology = t
 	c.Nodes = []int{len(t.Nodes)}
-	c.Zones = len(zones)
+	c.Zones = len(zones.Of(t.Nodes))
 }
 
 // A Measured holds the results of [Run] or [Clocks].
@@ -72,10 +69,14 @@ type subject struct {
 // row returns a result row for the configuration, without a value.
 func (s *subject) row(metric string) result.Row {
 	m := describe(metric)
-	return result.Row{
+	r := result.Row{
 		Algo: s.algo.Name, Nodes: len(s.nodes), Points: s.setting.Points, Probes: s.setting.Probes,
 		Weights: s.weights, Metric: metric, Unit: m.Unit, Better: m.Better,
 	}
+	if CountsReplicas(metric) {
+		r.Rule = s.algo.Rule
+	}
+	return r
 }
 
 // title names the configuration in errors.
@@ -148,6 +149,18 @@ func (c *Config) nodes(n int) ([]hashring.Node, error) {
 		}
 	}
 	return nodes, nil
+}
+
+// Clusters returns the zones of each cluster size, or nil if c measures no replicas.
+func (c *Config) Clusters() (all []result.Cluster) {
+	if !c.wants(Replicas) {
+		return nil
+	}
+	for _, n := range c.Nodes {
+		nodes, _ := c.nodes(n) // Run reports the error
+		all = append(all, result.Cluster{Nodes: n, Zones: zones.Of(nodes), ZonesUnknown: c.Topology != nil && c.Topology.ZonesUnknown})
+	}
+	return all
 }
 
 // Weighted reports whether any configuration has unequal weights. Only those have

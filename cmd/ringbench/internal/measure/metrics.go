@@ -108,6 +108,11 @@ func Metrics() []Metric {
 	}
 }
 
+// CountsReplicas reports whether a metric depends on the zones and on the rule for replicas.
+func CountsReplicas(metric string) bool {
+	return metric == "peak-replica" || metric == "zone-crowding" || metric == "replica-faults"
+}
+
 // clockBytes names the metric for the encoded size of a clock.
 const clockBytes = "clock-bytes"
 

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -62,6 +63,11 @@ type Side struct {
 	Partitions int    `json:"partitions,omitempty"`
 	Replicas   int    `json:"replicas,omitempty"`
 	Seed       uint64 `json:"table_seed,omitempty,string"`
+
+	// The caller sets these if the plan has replicas. ZonesUnknown reports that the input's
+	// format cannot hold zones, so the plan assumes none.
+	Zones        zones.List `json:"zones,omitempty"`
+	ZonesUnknown bool       `json:"zones_unknown,omitempty"`
 }
 
 // A Flow is the share that moves from one node to another.

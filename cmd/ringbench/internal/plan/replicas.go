@@ -18,24 +18,29 @@ const (
 	cancelInterval = 1 << 12
 )
 
-// The rules that choose replicas, named for the methods of [hashring.Snapshot].
-const (
-	RuleClockwise = "AppendOwners"
-	RuleZones     = "AppendZoneOwners"
-)
+// A Replication selects the replicas of a key.
+type Replication struct {
+	// Factor is the replication factor, from 1 to the number of nodes of the smaller ring.
+	Factor int
+	// Balanced selects [zones.RuleBalanced] instead of [zones.RuleDistinct].
+	Balanced bool
+}
 
 // Replicas describes how the replica sets of two rings differ. Copies are counted per key, so
 // 1 is the size of the data without replication.
 type Replicas struct {
 	// Factor is the replication factor.
 	Factor int `json:"rf"`
-	// Rule is [RuleZones] if either ring has zones, and otherwise [RuleClockwise].
+	// Rule is [zones.RuleBalanced] if that was selected, [zones.RuleDistinct] if either ring has
+	// zones, and otherwise [zones.RuleIgnore].
 	Rule string `json:"rule"`
 	// Exact reports whether the figures come from the rings' ranges. Otherwise Error is set.
 	Exact bool         `json:"exact"`
 	Error ReplicaError `json:"sampling_error,omitzero"`
 	// Changed is the share of keys whose set of replicas changes. Their order is ignored.
 	Changed float64 `json:"changed_share"`
+	// NoSurvivor is the share of keys that keep none of their replicas.
+	NoSurvivor float64 `json:"no_survivor_share"`
 	// Copies is the number of replicas that nodes must receive.
 	Copies float64 `json:"copies_per_key"`
 	// Minimum is a lower bound on Copies for any placement that gives the nodes the same new
@@ -54,11 +59,12 @@ type Replicas struct {
 
 // A ReplicaError holds the largest errors that chance explains in sampled [Replicas].
 type ReplicaError struct {
-	Keys    int     `json:"sample_keys"`
-	Changed float64 `json:"changed_share"`
-	Copies  float64 `json:"copies_per_key"` // also of CrossZone
-	Minimum float64 `json:"minimum_copies_per_key"`
-	Node    float64 `json:"node_share"` // of every flow, and of every share of a node
+	Keys       int     `json:"sample_keys"`
+	Changed    float64 `json:"changed_share"`
+	NoSurvivor float64 `json:"no_survivor_share"`
+	Copies     float64 `json:"copies_per_key"` // also of CrossZone
+	Minimum    float64 `json:"minimum_copies_per_key"`
+	Node       float64 `json:"node_share"` // of every flow, and of every share of a node
 }
 
 // A ReplicaNode holds the shares of all keys of which a node holds, receives and releases a
@@ -76,24 +82,45 @@ type ReplicaNode struct {
 }
 
 // ReplicaKeys counts the changes of the replicas of the user's keys. Only ChangedTotal
-// includes repeated keys.
+// and Peak include repeated keys.
 type ReplicaKeys struct {
 	Changed      int    `json:"changed_distinct_keys"`
 	ChangedTotal int    `json:"changed_keys"`
+	NoSurvivor   uint64 `json:"no_survivor_distinct_keys"`
 	Copies       uint64 `json:"copies"`
 	CrossZone    uint64 `json:"cross_zone_copies"`
+	// Peak weights each key by its frequency, as requests do. DistinctPeak counts it once, as storage does.
+	Peak         Peak `json:"peak_load"`
+	DistinctPeak Peak `json:"distinct_peak_load"`
 	// Check compares Changed with the exact share. It is nil if that is unknown.
 	Check *Check `json:"distinct_check"`
 }
 
-// MakeReplicated is like [Make], but also sets the plan's Replicas. The factor must be from 1 to
-// the number of nodes of the smaller ring.
-func MakeReplicated(ctx context.Context, from, to *hashring.Snapshot, fromName, toName string, factor int, set *keys.Tally, hot int, progress func(n int64)) (*Plan, error) {
+// A Peak is the highest load of any node before and after, as a multiple of its fair share.
+type Peak struct {
+	From float64 `json:"from"`
+	To   float64 `json:"to"`
+	Node string  `json:"node"` // the node with the load To
+}
+
+// PeakOf returns the peak loads of nodes.
+func PeakOf(nodes []ReplicaNode) (p Peak) {
+	for _, n := range nodes {
+		p.From = max(p.From, n.LoadFrom)
+		if n.LoadTo > p.To {
+			p.To, p.Node = n.LoadTo, n.ID
+		}
+	}
+	return p
+}
+
+// MakeReplicated is like [Make], but also sets the plan's Replicas.
+func MakeReplicated(ctx context.Context, from, to *hashring.Snapshot, fromName, toName string, rule Replication, set *keys.Tally, hot int, progress func(n int64)) (*Plan, error) {
 	p, err := Make(ctx, from, to, fromName, toName, nil, hot, nil)
 	if err != nil {
 		return nil, err
 	}
-	rings := newRingPair(from, to, p.Nodes, factor)
+	rings := newRingPair(from, to, p.Nodes, rule)
 	if p.Replicas, err = rings.replicas(ctx); err != nil {
 		return nil, err
 	}
@@ -101,18 +128,20 @@ func MakeReplicated(ctx context.Context, from, to *hashring.Snapshot, fromName, 
 		return p, nil
 	}
 
-	own, k := newReplicaTally(rings), &ReplicaKeys{}
-	own.flows = nil // they would grow with the keys
+	own, requests, k := newReplicaTally(rings), newReplicaTally(rings), &ReplicaKeys{}
+	own.flows, requests.flows = nil, nil // they would grow with the keys
 	err = p.countKeys(ctx, from, to, set, hot, progress, func(key keys.Count, _, _ string) {
 		if own.addKey(key.Key) {
 			k.Changed++
 			k.ChangedTotal += key.N
 		}
+		requests.add(own.was, own.now, uint64(key.N))
 	})
 	if err != nil {
 		return nil, err
 	}
-	k.Copies, k.CrossZone = own.copies, own.crossing
+	k.NoSurvivor, k.Copies, k.CrossZone = own.replaced, own.copies, own.crossing
+	k.Peak, k.DistinctPeak = PeakOf(requests.nodeLoads()), PeakOf(own.nodeLoads())
 	if p.Replicas.Exact {
 		k.Check = check(own.share(own.changed), p.Replicas.Changed, float64(own.total))
 	}
@@ -150,9 +179,10 @@ func (r *Replicas) samplingError(n int) ReplicaError {
 		return standardErrors*math.Sqrt(variance/float64(n)) + standardErrors*standardErrors/float64(n)
 	}
 	e := ReplicaError{
-		Keys:    n,
-		Changed: bound(r.Changed * (1 - r.Changed)),
-		Copies:  bound(r.Copies * float64(r.Factor)), // no key needs more than Factor copies
+		Keys:       n,
+		Changed:    bound(r.Changed * (1 - r.Changed)),
+		NoSurvivor: bound(r.NoSurvivor * (1 - r.NoSurvivor)),
+		Copies:     bound(r.Copies * float64(r.Factor)), // no key needs more than Factor copies
 	}
 
 	e.Minimum = e.Copies

@@ -3,28 +3,29 @@ package plan
 import (
 	"slices"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // A ringPair holds the two rings of a plan, and numbers their nodes in ID order.
 type ringPair struct {
 	from, to *hashring.Snapshot
-	factor   int
-	nodes    []Node
-	index    map[string]int32 // into nodes
-	zoneOf   []int32          // by node: its new zone, or its old one if it leaves
-	leaves   []bool           // by node
-	spread   int              // the number of zones that each new replica set spans
+	Replication
+	nodes  []Node
+	index  map[string]int32 // into nodes
+	zoneOf []int32          // by node: its new zone, or its old one if it leaves
+	leaves []bool           // by node
+	spread int              // the number of zones that each new replica set spans
 }
 
-func newRingPair(from, to *hashring.Snapshot, nodes []Node, factor int) *ringPair {
-	r := &ringPair{from: from, to: to, factor: factor, nodes: nodes, index: make(map[string]int32, len(nodes))}
+func newRingPair(from, to *hashring.Snapshot, nodes []Node, rule Replication) *ringPair {
+	r := &ringPair{from: from, to: to, Replication: rule, nodes: nodes, index: make(map[string]int32, len(nodes))}
 
-	zones := make(numbering)
+	numbers := make(numbering)
 	for n := range to.Nodes() {
-		zones.of(n.Zone)
+		numbers.of(n.Zone)
 	}
-	r.spread = min(factor, len(zones))
+	r.spread = min(rule.Factor, len(numbers))
 
 	for i, n := range nodes {
 		latest, stays := to.Get(n.ID)
@@ -32,7 +33,7 @@ func newRingPair(from, to *hashring.Snapshot, nodes []Node, factor int) *ringPai
 			latest, _ = from.Get(n.ID)
 		}
 		r.index[n.ID] = int32(i)
-		r.zoneOf = append(r.zoneOf, zones.of(latest.Zone))
+		r.zoneOf = append(r.zoneOf, numbers.of(latest.Zone))
 		r.leaves = append(r.leaves, !stays)
 	}
 	return r
@@ -42,6 +43,7 @@ func newRingPair(from, to *hashring.Snapshot, nodes []Node, factor int) *ringPai
 type replicaTally struct {
 	*ringPair
 	total, changed   uint64
+	replaced         uint64 // the amount that keeps none of its replicas
 	copies, crossing uint64
 	forced           uint64 // the copies that departures and the zone rule require
 	loads            []nodeTally
@@ -58,7 +60,7 @@ func newReplicaTally(r *ringPair) *replicaTally {
 	return &replicaTally{ringPair: r, loads: make([]nodeTally, len(r.nodes)), flows: newFlowTally(len(r.nodes))}
 }
 
-// addKey adds one key, and reports whether its replica set changes.
+// addKey adds one key, and reports whether its replica set changes. It leaves the sets in was and now.
 func (t *replicaTally) addKey(key string) bool {
 	t.was = t.appendReplicas(t.was[:0], t.from, key)
 	t.now = t.appendReplicas(t.now[:0], t.to, key)
@@ -66,7 +68,11 @@ func (t *replicaTally) addKey(key string) bool {
 }
 
 func (t *replicaTally) appendReplicas(dst []int32, ring *hashring.Snapshot, key string) []int32 {
-	t.ids = ring.AppendZoneOwners(t.ids[:0], key, t.factor)
+	if t.Balanced {
+		t.ids = ring.AppendBalancedOwners(t.ids[:0], key, t.Factor)
+	} else {
+		t.ids = ring.AppendZoneOwners(t.ids[:0], key, t.Factor)
+	}
 	for _, id := range t.ids {
 		dst = append(dst, t.index[id])
 	}
@@ -85,6 +91,9 @@ func (t *replicaTally) add(was, now []int32, amount uint64) bool {
 	}
 	t.received = appendMissing(t.received[:0], now, was)
 	t.changed += amount
+	if len(t.released) == len(was) {
+		t.replaced += amount
+	}
 	t.forced += amount * uint64(t.forcedCopies(was))
 
 	// Pair the nodes within each zone first, so that as few flows as possible cross zones.
@@ -144,11 +153,33 @@ func (t *replicaTally) share(amount uint64) float64 { return float64(amount) / f
 // result returns the sums as shares of the total.
 func (t *replicaTally) result() *Replicas {
 	r := &Replicas{
-		Factor: t.factor, Rule: RuleClockwise, Flows: t.flows.list(t.nodes, t.total),
-		Changed: t.share(t.changed), Copies: t.share(t.copies), CrossZone: t.share(t.crossing),
+		Factor: t.Factor, Nodes: t.nodeLoads(), Flows: t.flows.list(t.nodes, t.total),
+		Changed: t.share(t.changed), NoSurvivor: t.share(t.replaced), Copies: t.share(t.copies), CrossZone: t.share(t.crossing),
+	}
+
+	switch {
+	case t.Balanced:
+		r.Rule = zones.RuleBalanced
+	case slices.ContainsFunc(r.Nodes, func(n ReplicaNode) bool { return n.ZoneFrom != "" || n.ZoneTo != "" }):
+		r.Rule = zones.RuleDistinct
+	default:
+		r.Rule = zones.RuleIgnore
 	}
 
 	var gains uint64
+	for _, l := range t.loads {
+		if l.receives > l.releases {
+			gains += l.receives - l.releases
+		}
+	}
+	// One copy can serve both needs, so the bounds cannot be added.
+	r.Minimum = t.share(max(gains, t.forced))
+	return r
+}
+
+// nodeLoads returns the sums of each node as shares of the total.
+func (t *replicaTally) nodeLoads() []ReplicaNode {
+	nodes := make([]ReplicaNode, len(t.loads))
 	for i, l := range t.loads {
 		node := t.nodes[i]
 		n := ReplicaNode{
@@ -157,25 +188,15 @@ func (t *replicaTally) result() *Replicas {
 		}
 		if before, ok := t.from.Get(n.ID); ok {
 			n.ZoneFrom = before.Zone
-			n.LoadFrom = n.ShareFrom / (node.shareByFrom * float64(t.factor))
+			n.LoadFrom = n.ShareFrom / (node.shareByFrom * float64(t.Factor))
 		}
 		if after, ok := t.to.Get(n.ID); ok {
 			n.ZoneTo = after.Zone
-			n.LoadTo = n.ShareTo / (node.shareByTo * float64(t.factor))
+			n.LoadTo = n.ShareTo / (node.shareByTo * float64(t.Factor))
 		}
-		r.Nodes = append(r.Nodes, n)
-
-		if n.ZoneFrom != "" || n.ZoneTo != "" {
-			r.Rule = RuleZones
-		}
-		if l.receives > l.releases {
-			gains += l.receives - l.releases
-		}
+		nodes[i] = n
 	}
-
-	// One copy can serve both needs, so the bounds cannot be added.
-	r.Minimum = t.share(max(gains, t.forced))
-	return r
+	return nodes
 }
 
 // A flowTally sums amounts by pair of nodes. A change of zones yields about one pair for each

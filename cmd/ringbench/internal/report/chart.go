@@ -24,9 +24,10 @@ type chart struct {
 
 // A series holds the values of one configuration at each size.
 type series struct {
-	label  string
-	style  int // selects the color and the marker
-	points []dot
+	label    string
+	style    int  // selects the color and the marker
+	unranked bool // it ignores zones, so it is neither the lowest nor the highest
+	points   []dot
 }
 
 // A dot is one value with its confidence interval.
@@ -86,7 +87,11 @@ func (s *sheet) chart(metric, title string, styles palette) *chart {
 			if !ok {
 				i = len(c.series)
 				index[l.label] = i
-				c.series = append(c.series, series{label: l.label, style: styles[l.label]})
+				next := series{label: l.label, style: styles[l.label], unranked: s.ignoresZones(r)}
+				if next.unranked {
+					next.label += " (ignores zones)"
+				}
+				c.series = append(c.series, next)
 			}
 			c.series[i].points = append(c.series[i].points, newDot(r))
 		}
@@ -142,7 +147,7 @@ func (c *chart) describe() string {
 	for _, s := range c.series {
 		for i := range s.points {
 			d := &s.points[i]
-			if d.nodes != nodes {
+			if d.nodes != nodes || s.unranked {
 				continue
 			}
 			if best == nil || d.value < best.value {

@@ -139,11 +139,11 @@ func TestClockFormats(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := len(rows[0]) - 1
-	if rows[0][last] != "entries" || rows[1][last] != "3" || rows[2][last] != "1200" || rows[1][2] != "" {
+	const entries = 19 // later columns are only appended
+	if rows[0][entries] != "entries" || rows[1][entries] != "3" || rows[2][entries] != "1200" || rows[1][2] != "" {
 		t.Errorf("CSV has the rows %q", rows[:6])
 	}
-	if rows, err = csv.NewReader(strings.NewReader(write(t, "csv", sample()))).ReadAll(); err != nil || rows[1][2] != "10" || rows[1][last] != "" {
+	if rows, err = csv.NewReader(strings.NewReader(write(t, "csv", sample()))).ReadAll(); err != nil || rows[1][2] != "10" || rows[1][entries] != "" {
 		t.Errorf("CSV of placements has the row %q, %v", rows[1], err)
 	}
 }

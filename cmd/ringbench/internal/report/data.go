@@ -35,7 +35,7 @@ func writeCSV(w io.Writer, files []Named) error {
 	// The writer retains its first error, which Error reports.
 	_ = out.Write([]string{
 		"file", "algo", "nodes", "points", "probes", "weights", "metric", "value", "unit", "better",
-		"low", "high", "confidence", "samples", "spread", "busy", "exact", "few", "p99", "entries",
+		"low", "high", "confidence", "samples", "spread", "busy", "exact", "few", "p99", "entries", "rule", "zones", "keys",
 	})
 	number := func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 	count := func(n int) string {
@@ -52,10 +52,15 @@ func writeCSV(w io.Writer, files []Named) error {
 				low, high, confidence, spread = number(r.Low), number(r.High), number(r.Confidence), number(r.Spread.Max())
 				p99 = number(r.Batch.P99)
 			}
+			var zones string
+			if ruleOf(r) != "" {
+				zones = zonesOf(f.File, r.Nodes)
+			}
 			_ = out.Write(escape.Record([]string{
 				f.Name, r.Algo, count(r.Nodes), count(r.Points), count(r.Probes), r.Weights, r.Metric,
 				number(r.Value), r.Unit, r.Better, low, high, confidence, count(len(r.Samples)), spread,
 				strconv.FormatBool(r.Busy), strconv.FormatBool(r.Exact), strconv.FormatBool(r.Few), p99, count(r.Entries),
+				ruleOf(r), zones, f.File.Keys.Source,
 			}))
 		}
 	}
@@ -159,6 +164,9 @@ func writeBench(w io.Writer, files []Named) error {
 		p.text("%s: %s", name, text)
 		if len(files) > 1 {
 			p.text("file: %s", f.Name) // for a single file, this would stop benchstat from comparing two outputs
+		}
+		for _, fact := range replicaFacts(f.File) {
+			p.text("# %s: %s", fact.Name, fact.Text) // as a key, it would keep benchstat from comparing older outputs
 		}
 		for i := range f.File.Rows {
 			r := &f.File.Rows[i]

@@ -115,7 +115,7 @@ func Wrap(text string, width int) string {
 
 // usable returns width, or the default width if it is unknown or too small.
 func usable(width int) int {
-	if width < 40 {
+	if width < minWidth {
 		return lineWidth
 	}
 	return width
@@ -147,22 +147,26 @@ func label(r *result.Row) string {
 // A sheet arranges a result as one table per cluster size, with a line for each
 // configuration and a column for each metric.
 type sheet struct {
-	nodes   []int  // the sizes measured, in nodes or entries
-	sized   string // "nodes" or "entries"
-	metrics []string
-	lines   map[int][]*line
+	nodes      []int  // the sizes measured, in nodes or entries
+	sized      string // "nodes" or "entries"
+	replicated bool   // keys have several replicas
+	zoned      bool   // the zones constrain the replicas
+	metrics    []string
+	lines      map[int][]*line
 }
 
 // A line is one configuration.
 type line struct {
 	label    string
 	algo     string
+	points   int
+	probes   int
 	weighted bool                   // the nodes have different weights
 	rows     map[string]*result.Row // by metric
 }
 
 func newSheet(f *result.File) *sheet {
-	s := &sheet{sized: "nodes", lines: make(map[int][]*line)}
+	s := &sheet{sized: "nodes", replicated: f.Settings.Replicas > 1, zoned: zonesMatter(f), lines: make(map[int][]*line)}
 	byConfig := make(map[string]*line)
 	for i := range f.Rows {
 		r := &f.Rows[i]
@@ -175,7 +179,7 @@ func newSheet(f *result.File) *sheet {
 		}
 		l := byConfig[r.Config()]
 		if l == nil {
-			l = &line{label: label(r), algo: r.Algo, weighted: unequal(r.Weights), rows: make(map[string]*result.Row)}
+			l = &line{label: label(r), algo: r.Algo, points: r.Points, probes: r.Probes, weighted: unequal(r.Weights), rows: make(map[string]*result.Row)}
 			byConfig[r.Config()] = l
 			s.lines[r.Size()] = append(s.lines[r.Size()], l)
 		}

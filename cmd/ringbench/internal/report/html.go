@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/internal/escape"
@@ -97,15 +98,14 @@ func newPageFile(f Named, i int, styles palette) (*pageFile, error) {
 		commit = ", commit " + m.Commit
 	}
 	name, text := subjectText(f.File)
-	pf.Facts = []fact{
-		{strings.ToUpper(name[:1]) + name[1:], text},
+	pf.Facts = slices.Concat([]fact{{name, text}}, replicaFacts(f.File), []fact{
 		{"Machine", machineText(f.File)},
 		{"Command", strings.Join(m.Command, " ")},
 		{"Seed", fmt.Sprint(m.Seed)},
 		{"Made", f.File.Created.Format("2006-01-02 15:04 MST") + " by ringbench " + f.File.Version + commit},
-	}
-	for i := range pf.Facts {
-		pf.Facts[i].Text = escape.Terminal(pf.Facts[i].Text)
+	})
+	for i, raw := range pf.Facts {
+		pf.Facts[i] = fact{strings.ToUpper(raw.Name[:1]) + raw.Name[1:], escape.Terminal(raw.Text)}
 	}
 	for _, c := range charts(f.File, styles) {
 		if !c.drawable() {

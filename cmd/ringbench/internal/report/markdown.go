@@ -30,9 +30,11 @@ func writeMarkdown(w io.Writer, files []Named) error {
 			p.line("\n> %s", escape.Markdown(text))
 		}
 		name, text := subjectText(f.File)
-		list([]string{
-			name + ": " + text, "machine: " + machineText(f.File), "command: " + strings.Join(f.File.Machine.Command, " "),
-		})
+		facts := []string{name + ": " + text}
+		for _, fact := range replicaFacts(f.File) {
+			facts = append(facts, fact.Name+": "+fact.Text)
+		}
+		list(append(facts, "machine: "+machineText(f.File), "command: "+strings.Join(f.File.Machine.Command, " ")))
 		p.line("- seed: %d", f.File.Machine.Seed)
 		for _, v := range views(f.File) {
 			p.line("\n## %s\n", v.caption)

@@ -15,6 +15,9 @@ const (
 	// lineWidth is the width that tables and summaries are laid out for.
 	lineWidth = 100
 
+	// minWidth is the narrowest terminal that text is wrapped for.
+	minWidth = 40
+
 	// sign precedes a margin of error.
 	sign = "\u00b1"
 
@@ -78,7 +81,9 @@ func (s *sheet) view(nodes int) view {
 		for _, l := range lines {
 			rows = append(rows, l.rows[metric])
 		}
-		return rowColumn(title, metric, rows)
+		c := rowColumn(title, metric, rows)
+		c.best = best(s.contenders(rows))
+		return c
 	}
 	v.add(true, column("lookup", "lookup"), margins, column("peak load", "peak"), column("replica load", "peak-replica"),
 		rowColumn("needless moves", allNeedless, moves), column("zone crowding", "zone-crowding"), column("memory", "bytes"), column("build", "build"))
@@ -157,6 +162,11 @@ func table(w io.Writer, f Named, style Style) error {
 	}
 	name, text := subjectText(f.File)
 	p.text("%-9s %s", name, text)
+	for _, fact := range replicaFacts(f.File) {
+		const indent = 10
+		text := Wrap(escape.Terminal(fact.Text), max(usable(style.Width)-indent, minWidth))
+		p.line("%-*s%s", indent, fact.Name, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", indent)))
+	}
 	p.text("machine   %s", machineText(f.File))
 	all, width := views(f.File), usable(style.Width)
 	var marked, hidden bool

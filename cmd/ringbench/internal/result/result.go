@@ -18,12 +18,13 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // Schema identifies the format that this version writes. The minor version
 // increases when fields are added, and the major version on an incompatible change.
-const Schema = "ringbench-result/1.2"
+const Schema = "ringbench-result/1.3"
 
 // SizeMax bounds a file that Read accepts, in bytes.
 const SizeMax = 256 << 20
@@ -72,9 +73,18 @@ type Settings struct {
 	Time     time.Duration `json:"time_ns"`
 	Replicas int           `json:"replicas"`
 	Zones    int           `json:"zones"`
+	Clusters []Cluster     `json:"clusters,omitempty"` // set if replicas were measured, since schema 1.3
 	Weights  string        `json:"weights,omitempty"`
 	Topology *Topology     `json:"topology,omitempty"` // nil if the nodes were numbered
 	Seconds  float64       `json:"seconds"`            // how long the run took
+}
+
+// A Cluster holds the zones of one cluster size.
+type Cluster struct {
+	Nodes int        `json:"nodes"`
+	Zones zones.List `json:"zones"`
+	// ZonesUnknown reports that the topology's format cannot hold zones, so the run assumed none.
+	ZonesUnknown bool `json:"zones_unknown,omitempty"`
 }
 
 // A Topology identifies the file that the nodes were read from.
@@ -141,6 +151,10 @@ type Row struct {
 	Better string  `json:"better"` // lower, higher or [NearOne]
 	Value  float64 `json:"value"`
 	Exact  bool    `json:"exact"` // the same in every run on the same keys
+
+	// Rule names the method that chose the replicas, such as [zones.RuleDistinct]. It is set
+	// for the metrics that count replicas, since schema 1.3.
+	Rule string `json:"rule,omitempty"`
 
 	// The following fields are set for timings.
 	Low        float64   `json:"low,omitempty"`

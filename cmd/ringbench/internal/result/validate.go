@@ -63,6 +63,8 @@ func (r *Row) validateName() error {
 		return fmt.Errorf("metric %q: want lowercase words separated by hyphens", r.Metric)
 	case !printable(r.Unit):
 		return fmt.Errorf("unit %q: want printable text", r.Unit)
+	case !printable(r.Rule):
+		return fmt.Errorf("rule %q: want printable text", r.Rule)
 	case !printable(r.Weights):
 		return fmt.Errorf("weights %q: want printable text", r.Weights)
 	case r.Entries < 0:

@@ -74,18 +74,19 @@ func clusterCommand(head []line, i int) string {
 }
 
 // clusterTable reads the table that a clusterluck command printed below header. Its
-// columns are at least two spaces apart, and it ends at an empty line.
+// columns are at least two spaces apart.
 func (p *parser) clusterTable(text, command string, header line) error {
 	p.top.Form, p.top.how = Table, "the table of clusterluck "+command
 	p.identified = true
 	names := phrase.FindAllString(header.text, -1)
+	p.top.ZonesUnknown = !slices.Contains(names, "ZONE")
+
 	var c placement
 	var points []vertex
 	previous := header.number
 	for l := range lines(text) {
 		cells := phrase.FindAllString(uncommented(l.text), -1)
-		// Only check prints text below its table.
-		if l.number <= header.number || len(cells) == 0 || command == "check" && l.number > previous+1 {
+		if l.number <= header.number || len(cells) == 0 || belowTable(command, names, cells, l.number > previous+1) {
 			if l.number != header.number {
 				p.top.Skipped++
 			}
@@ -110,6 +111,22 @@ func (p *parser) clusterTable(text, command string, header line) error {
 		return p.points(points)
 	}
 	return p.fromCluster(c)
+}
+
+// belowTable reports whether a line is part of the notes or further tables that a command prints
+// below its table, whose columns have the given names. Gap reports that the line does not directly
+// follow a row.
+func belowTable(command string, names, cells []string, gap bool) bool {
+	switch command {
+	case "check":
+		return gap
+	case "status":
+		const owns = 3 // the index of the column OWNS
+		member := len(cells) == len(names) && integer(cells[owns-1]) && strings.HasSuffix(cells[owns], "%")
+		sentence := len(cells) == 1 && strings.Contains(cells[0], " ")
+		return sentence || gap && !member && !slices.Equal(cells, names)
+	}
+	return false
 }
 
 // clusterRow returns the cells of a row by the names of their columns.

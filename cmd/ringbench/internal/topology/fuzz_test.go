@@ -29,7 +29,13 @@ func FuzzParse(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	for _, marshal := range []func() ([]byte, error){table.MarshalJSON, table.MarshalBinary} {
+	ring, err := hashring.FromIDs("a", "b")
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add([]byte(statusTable + "\nPOOL  MEMBERS\n"))
+	f.Add([]byte(`{"agree":true,"nodes":[{"id":"a","weight":3,"Listed":[{"id":"a","zone":"east"}]}]}`))
+	for _, marshal := range []func() ([]byte, error){table.MarshalJSON, table.MarshalBinary, ring.MarshalBinary} {
 		data, err := marshal()
 		if err != nil {
 			f.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"io"
 	"math"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -77,33 +76,6 @@ func (p *parser) syntaxError(offset int, err error) error {
 	return p.at(offset, err)
 }
 
-// ring reads a ring in hashring's JSON encoding, including its fingerprint.
-func (p *parser) ring() error {
-	p.top.Form, p.top.how = Ring, "an encoded ring"
-	p.identified = true
-	// Decoding builds the ring, so check its size first. Errors in this pass are
-	// ignored, because decoding reports them.
-	var size struct {
-		Points int
-		Nodes  []hashring.Node
-	}
-	_ = json.Unmarshal(p.data, &size)
-	if err := SizeOf(hashring.Options{Points: size.Points}, size.Nodes).Check(0); err != nil {
-		return p.onLine(0, err)
-	}
-	r, err := hashring.DecodeJSON(p.data, hashring.Limits{Bytes: sizeMax, Nodes: hashring.MaxNodes, Points: hashring.MaxPoints})
-	if errors.Is(err, hashring.ErrFingerprint) {
-		err = fmt.Errorf("%w; if you edited the nodes, remove version, layout, points, probes and fingerprint, and keep {\"nodes\": ...}", err)
-	}
-	if err != nil {
-		return &Error{File: p.name, Err: err}
-	}
-	p.top.Options = r.Options()
-	p.top.Stated = Stated{Layout: true, Points: true, Probes: true}
-	p.top.Nodes = slices.Collect(r.Nodes())
-	return nil
-}
-
 // object reads {"nodes": [...], "options": {...}}, or the report of clusterluck status or check.
 func (p *parser) object() error {
 	dec := p.decoder()
@@ -132,7 +104,40 @@ func (p *parser) object() error {
 		return p.onLine(0, err)
 	}
 	p.top.how = "the JSON of clusterluck"
+	if err := p.listedZones(); err != nil {
+		return err
+	}
 	return p.fromCluster(c)
+}
+
+// listedZones takes the zones from the report of clusterluck check, in which each node lists the
+// members that it knows. The report of status has no such lists.
+func (p *parser) listedZones() error {
+	var report struct {
+		Nodes []struct{ Listed []struct{ ID, Zone string } }
+	}
+	_ = json.Unmarshal(p.data, &report) // a list of another shape leaves the zones unknown
+
+	zoneOf := make(map[string]string)
+	for _, witness := range report.Nodes {
+		for _, m := range witness.Listed {
+			zone, known := zoneOf[m.ID]
+			if !known {
+				zoneOf[m.ID] = m.Zone
+			} else if zone != m.Zone {
+				p.warn("the members disagree on the zone of node %s; using the first that is listed", textfile.Excerpt(m.ID))
+			}
+		}
+	}
+
+	p.top.ZonesUnknown = len(zoneOf) == 0
+	for i, n := range p.top.Nodes {
+		p.top.Nodes[i].Zone = cmp.Or(n.Zone, zoneOf[n.ID])
+		if err := p.check(p.top.Nodes[i]); err != nil {
+			return p.onLine(0, err)
+		}
+	}
+	return nil
 }
 
 // A whole is an integer that JSON may spell as 54.0.

@@ -90,7 +90,8 @@ func (p *parser) list() error {
 		return err
 	}
 	for i := range head {
-		if command := clusterCommand(head, i); command != "" && i <= 1 { // a sentence may precede the table
+		// A sentence may precede the table, and several in the output of status.
+		if command := clusterCommand(head, i); command != "" && i <= 1 || command == "status" {
 			return p.clusterTable(text, command, head[i])
 		}
 	}

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,16 +10,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/hashring"
 )
-
-// tableMagic starts the binary encoding of a partition table. The version follows it.
-const tableMagic = "CLPT"
-
-// isBinaryTable reports whether an input starts like the binary encoding of a partition
-// table. The version is a control character, which tells it from a node named CLPT-1.
-func isBinaryTable(start []byte) bool {
-	version, ok := bytes.CutPrefix(start, []byte(tableMagic))
-	return ok && len(version) > 0 && version[0] < '\t'
-}
 
 // partitionTable reads an encoded partition table with one of its Unmarshal methods.
 func (p *parser) partitionTable(unmarshal func(*hashring.PartitionTable, []byte) error) error {

@@ -38,6 +38,7 @@ var errReply = errors.New("this reply contains no topology; use the output of cl
 // reply reads the JSON reply of a clusterluck command.
 func (p *parser) reply(keys map[string]json.RawMessage) error {
 	p.identified = keys["data"] != nil || keys["error"] != nil
+	p.top.ZonesUnknown = true // the replies are those of the JavaScript library, which has no zones
 	var failed struct {
 		Message string `json:"message"`
 	}

@@ -43,6 +43,7 @@ func (p *parser) reselect(s Selectors, usualErr error) (*Topology, error) {
 	}
 	if p.top.Form == JSON {
 		q.top.Options, q.top.Stated, q.top.Cluster = p.top.Options, p.top.Stated, p.top.Cluster
+		q.top.ZonesUnknown = p.top.Cluster && s.Zone == "" // the paths may pass over the zones
 	}
 	err := q.explain(read(fields{s.ID, s.Port, s.Weight, s.Zone}))
 	if usualErr == nil && len(p.top.Nodes) > 0 && errors.Is(err, errNoField) {

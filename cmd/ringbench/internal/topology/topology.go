@@ -62,7 +62,7 @@ type Form string
 
 // The forms that [Load] knows.
 const (
-	Ring        Form = "ring"       // JSON of hashring's MarshalJSON
+	Ring        Form = "ring"       // either encoding of a hashring.Ring
 	JSON        Form = "json"       // {"nodes": [...], "options": {...}} or [...]
 	Text        Form = "text"       // one node per line: id, weight, zone
 	Table       Form = "table"      // CSV or aligned columns
@@ -91,6 +91,9 @@ type Topology struct {
 	// Cluster reports that the nodes are the members of a cluster, whose default
 	// number of points differs from hashring's.
 	Cluster bool
+	// ZonesUnknown reports that the input's format cannot hold zones. The nodes may have some,
+	// although Nodes shows none.
+	ZonesUnknown bool
 	// System holds the options of the system whose configuration was read, if any.
 	System compat.Options
 	// Unlike is the reason why System does not reproduce that configuration, or "".
@@ -180,8 +183,8 @@ func read(name, section string, r io.Reader, s Selectors) (*Topology, error) {
 	case err == io.EOF: // do not read on, because a terminal would wait for a second end of file
 		data, err = textfile.Read(bytes.NewReader(start), sizeMax)
 	case err != nil:
-	case isBinaryTable(start):
-		data, err = io.ReadAll(io.LimitReader(in, sizeMax)) // the decoder rejects a truncated table
+	case isBinary(start, tableMagic), isBinary(start, ringMagic):
+		data, err = io.ReadAll(io.LimitReader(in, sizeMax)) // the decoder rejects truncated input
 	default:
 		data, err = textfile.Read(in, sizeMax)
 	}
@@ -203,10 +206,13 @@ func isJSON(text []byte) bool {
 	return len(text) > 0 && (text[0] == '{' || text[0] == '[' && !bracketed.Match(text[:min(len(text), 100)]) && !iniSection.Match(text))
 }
 
-// parse reads a topology from decoded text, or from a binary partition table.
+// parse reads a topology from decoded text, or from a binary ring or partition table.
 func (p *parser) parse(s Selectors) (*Topology, error) {
-	if isBinaryTable(p.data) {
+	switch {
+	case isBinary(p.data, tableMagic):
 		return p.result(p.partitionTable((*hashring.PartitionTable).UnmarshalBinary))
+	case isBinary(p.data, ringMagic):
+		return p.result(p.binaryRing())
 	}
 	if err := p.prepareText(); err != nil {
 		return nil, err
@@ -257,6 +263,12 @@ func (p *parser) result(err error) (*Topology, error) {
 		return nil, p.onLine(0, errors.New("#NAME selects only an nginx upstream or a twemproxy pool"))
 	case len(p.top.Nodes) == 0:
 		return nil, p.onLine(0, fmt.Errorf("%w; list one node per line: id, weight, zone", ErrEmpty))
+	}
+	if p.top.Form == Config {
+		p.top.ZonesUnknown = true
+	}
+	if slices.ContainsFunc(p.top.Nodes, func(n hashring.Node) bool { return n.Zone != "" }) {
+		p.top.ZonesUnknown = false // a selector has found them, or the format has gained them
 	}
 	if p.scalable() && slices.ContainsFunc(p.top.Nodes, func(n hashring.Node) bool { return n.Weight > scaledMax }) {
 		p.top.unscaled = slices.Clone(p.top.Nodes)

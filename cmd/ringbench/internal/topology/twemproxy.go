@@ -128,6 +128,7 @@ func isServerList(head []line) bool {
 // serverList reads the servers of a twemproxy pool without the rest of its configuration.
 func (p *parser) serverList(text string) error {
 	p.top.Form, p.top.how = Text, "twemproxy's host:port:weight [alias] (to keep a line as one ID, add a space and its weight)"
+	p.top.ZonesUnknown = true
 	for l := range lines(text) {
 		if entry := serverEntry(l.text); entry == "" {
 			p.top.Skipped++
