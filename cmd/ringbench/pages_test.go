@@ -1,11 +1,15 @@
 package main
 
 import (
+	"fmt"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // documented returns the arguments of the ringbench commands in the documentation,
@@ -38,6 +42,57 @@ func documented(t *testing.T) map[string][]string {
 		}
 	}
 	return found
+}
+
+// The console blocks of the guide must be real sessions. In them, cat shows a file that the
+// reader has written, "..." stands for any lines, and stderr follows stdout.
+func TestGuideShowsRealOutput(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
+	page, err := os.ReadFile("../../docs/how-to/evaluate-placement.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	for name, value := range map[string]string{"COUNT": "1", "TIME": "1ms", "PATIENCE": "0s"} {
+		t.Setenv("RINGBENCH_"+name, value) // the guide shows no timings
+	}
+
+	ran, code := 0, 0
+	for _, block := range regexp.MustCompile("(?s)```console(\n.*?)\n```").FindAllStringSubmatch(string(page), -1) {
+		for _, step := range strings.Split(block[1], "\n$ ")[1:] {
+			line, shown, _ := strings.Cut(step+"\n", "\n")
+			command, file, redirected := strings.Cut(line, " > ")
+			name, args, _ := strings.Cut(command, " ")
+			var stdout, stderr string
+			switch {
+			case name == "cat":
+				writeFiles(t, map[string]string{args: shown})
+				continue
+			case line == "echo $?":
+				stdout, code = fmt.Sprintln(code), 0
+			case name == "ringbench" && code == 0:
+				stdout, stderr, code = ringbench(t, args)
+				ran++
+			default:
+				t.Fatalf("%s: the command is unknown, or follows the unmentioned exit code %d", line, code)
+			}
+
+			if redirected {
+				writeFiles(t, map[string]string{file: stdout})
+				stdout = ""
+			}
+			pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), `\.\.\.`+"\n", `(.*\n)*`)
+			if bits.UintSize < 64 { // the guide shows the memory of a 64-bit program
+				pattern = regexp.MustCompile(` +[\d\\.]+ (Ki)?B`).ReplaceAllLiteralString(pattern, ` +\S+ \w+`)
+			}
+			if !regexp.MustCompile(`^` + pattern + `$`).MatchString(stdout + stderr) {
+				t.Errorf("%s prints\n%s%s\nbut the guide shows\n%s", line, stdout, stderr, shown)
+			}
+		}
+	}
+	if ran < 6 || code != 0 {
+		t.Errorf("%d commands ran, and the last exit code is %d; want at least 6, and 0", ran, code)
+	}
 }
 
 // Every command and flag that the documentation shows must exist.
