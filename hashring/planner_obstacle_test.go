@@ -250,7 +250,7 @@ func obstruct(c *controller, rng *rand.Rand) {
 }
 
 func TestPlannerIsSafeThroughObstacles(t *testing.T) {
-	forSeeds(t, testenv.Size(40, 400, 10_000), func(t *testing.T, rng *rand.Rand) {
+	forSeeds(t, testenv.Size(15, 400, 10_000), func(t *testing.T, rng *rand.Rand) {
 		sized := rng.IntN(2) == 0
 		c := drawController(t, rng, sized)
 		c.planner.Capacity = make(map[string]int64)

@@ -49,7 +49,7 @@ func owned(table hashring.Assignment) map[string]int {
 
 func TestPlannerChangesFewOwnersDespiteNoiseDuringAPlan(t *testing.T) {
 	const partitions = 72
-	forSeeds(t, testenv.Size(4, 40, 400), func(t *testing.T, rng *rand.Rand) {
+	forSeeds(t, testenv.Size(1, 40, 400), func(t *testing.T, rng *rand.Rand) {
 		nodes := inZones(9, 3)
 		for _, change := range []struct {
 			name   string

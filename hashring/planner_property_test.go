@@ -121,7 +121,7 @@ func drawController(t *testing.T, rng *rand.Rand, sized bool) *controller {
 }
 
 func TestPlannerIsSafeThroughChangesAndFailures(t *testing.T) {
-	forSeeds(t, testenv.Size(40, 400, 10_000), func(t *testing.T, rng *rand.Rand) {
+	forSeeds(t, testenv.Size(15, 400, 10_000), func(t *testing.T, rng *rand.Rand) {
 		sized := rng.IntN(2) == 0
 		c := drawController(t, rng, sized)
 		c.forgetful = rng.IntN(2) == 0
@@ -266,7 +266,7 @@ func (c *controller) placements(state hashring.PartitionState, width int) (optio
 }
 
 func TestPlannerMatchesExhaustiveSearch(t *testing.T) {
-	forSeeds(t, testenv.Size(400, 3000, 50_000), func(t *testing.T, rng *rand.Rand) {
+	forSeeds(t, testenv.Size(200, 3000, 50_000), func(t *testing.T, rng *rand.Rand) {
 		c := &controller{t: t, planner: drawPlanner(rng, 2+rng.IntN(5))}
 		var options [][]option
 		shares := make(map[string]float64)

@@ -31,16 +31,20 @@ func expect(t *testing.T, code int, line string) (stdout, stderr string) {
 
 // Machine-independent output must match the golden file exactly.
 func TestRunPrintsTheSameNumbersEverywhere(t *testing.T) {
-	want, err := os.ReadFile("testdata/run_exact.golden")
+	nodes, golden := "5", "testdata/run_exact_small.golden"
+	if testenv.Long() {
+		nodes, golden = "5,20", "testdata/run_exact.golden"
+	}
+	want, err := os.ReadFile(golden)
 	if err != nil && !*updateTranscripts {
 		t.Fatal(err)
 	}
-	path, err := filepath.Abs("testdata/run_exact.golden")
+	path, err := filepath.Abs(golden)
 	if err != nil {
 		t.Fatal(err)
 	}
 	workFolder(t)
-	stdout, _ := expect(t, 0, "run --algo all --nodes 5,20 --points 40 --keys seq:n=5000 --weights 1,2 --only balance,moved")
+	stdout, _ := expect(t, 0, "run --algo all --nodes "+nodes+" --points 40 --keys seq:n=5000 --weights 1,2 --only balance,moved")
 	got := regexp.MustCompile(`(?m)^machine .*$`).ReplaceAllString(stdout, "machine   (masked)")
 	if *updateTranscripts {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {

@@ -17,17 +17,18 @@ type arena struct {
 // stretches is the number of runs that an arena samples from a long input.
 const stretches = 64
 
-func newArena(set *keys.Set, rng *rand.Rand) *arena {
-	a := &arena{keys: make([]string, 0, keysInArena)}
-	if set.Len() <= keysInArena {
-		for len(a.keys) < keysInArena {
-			for i := range min(set.Len(), keysInArena-len(a.keys)) {
+// newArena returns an arena of size keys.
+func newArena(set *keys.Set, size int, rng *rand.Rand) *arena {
+	a := &arena{keys: make([]string, 0, size)}
+	if set.Len() <= size {
+		for len(a.keys) < size {
+			for i := range min(set.Len(), size-len(a.keys)) {
 				a.keys = append(a.keys, set.At(i))
 			}
 		}
 		return a
 	}
-	const length = keysInArena / stretches
+	length := size / stretches
 	for range stretches {
 		from := rng.IntN(set.Len() - length)
 		for i := range length {

@@ -170,9 +170,11 @@ func TestReplicasHaveNoFaults(t *testing.T) {
 }
 
 func TestExactRowsAreTheSameInEveryRun(t *testing.T) {
-	set := keystest.Generate(t, "uuid:n=3000")
+	set := keystest.Generate(t, testenv.Size("uuid:n=500", "uuid:n=3000", "uuid:n=3000"))
 	groups := []measure.Group{measure.Balance, measure.Moved, measure.Memory}
-	a, b := run(t, config(t, "all", set, groups...)), run(t, config(t, "all", set, groups...))
+	c := config(t, "all", set, groups...)
+	c.Nodes = []int{testenv.Size(3, 10, 10)}
+	a, b := run(t, c), run(t, c)
 	if len(a.Rows) != len(b.Rows) || len(a.Rows) < 40 {
 		t.Fatalf("%d and %d rows", len(a.Rows), len(b.Rows))
 	}
@@ -191,7 +193,7 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	}
 	testenv.SkipUnderRace(t, "slow; smaller tests cover the concurrent counting of keys")
 	c := config(t, "all", keystest.Generate(t, "seq:n=1000"), measure.Lookup, measure.Build, measure.Replicas)
-	c.Passes = 2
+	c.Passes, c.Nodes = 2, []int{testenv.Size(3, 10, 10)}
 	announced, steps := int64(0), int64(0)
 	c.Begin = func(_ string, n int64) { announced += n }
 	c.Step = func(n int64) { steps += n }

@@ -21,7 +21,7 @@ const sizeTries = 12
 
 // fastest returns the shortest time for n operations, after three undisturbed
 // trials or sizeTries in total. Sizing from interrupted trials would make batches
-// too small, and their fixed overhead too significant.
+// too small, and their fixed overhead too significant. A rough run accepts that.
 func (t *timer) fastest(in *instance, n int) (time.Duration, error) {
 	least := time.Duration(math.MaxInt64)
 	calm := 0
@@ -36,7 +36,7 @@ func (t *timer) fastest(in *instance, n int) (time.Duration, error) {
 		if switches() == seen && t.reference.quiet(max(before, t.reference.run())) {
 			calm++
 		}
-		if calm == 3 || took > 20*batchTime {
+		if calm == 3 || t.rough() || took > 20*batchTime {
 			break // or so long that interruptions are insignificant
 		}
 	}

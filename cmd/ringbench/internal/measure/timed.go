@@ -16,6 +16,7 @@ const (
 	changeMax   = 512                    // maximum additions or removals per batch; each needs a copy
 	copiedNodes = 1 << 19                // maximum total nodes in those copies
 	keysInArena = 1 << 18
+	keysInTrial = lookupMax // the same for a rough run
 )
 
 // rows lists the timed rows of all configurations.

@@ -44,7 +44,11 @@ func (c *Config) time(ctx context.Context, subjects []*subject, out *Measured) e
 		c.Slowdown = 1
 	}
 	t := newTimer(c.pace(), rows, newStopwatch())
-	t.arena = newArena(c.Keys, t.rng)
+	size := keysInArena
+	if t.rough() {
+		size = keysInTrial
+	}
+	t.arena = newArena(c.Keys, size, t.rng)
 	return t.time(ctx, out)
 }
 
@@ -295,7 +299,7 @@ func (t *timer) warm(in *instance) error {
 		if err := in.warm(); err != nil {
 			return err
 		}
-		if switches() == seen {
+		if switches() == seen || t.rough() {
 			break
 		}
 	}

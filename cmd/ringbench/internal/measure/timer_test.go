@@ -13,7 +13,7 @@ func TestDisturbedVisitCollectsGarbage(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	timer := newTimer(&pace{}, nil, newStopwatch())
+	timer := newTimer(&pace{time: roughTime}, nil, newStopwatch())
 	timer.collected = allocated()
 	in := &instance{row: &row{kind: changing, ops: 1, batches: 2}}
 	var stats runtime.MemStats
