@@ -33,6 +33,13 @@ func NewProfile(deferredReplies bool) *Profile {
 	return &Profile{started: time.Now(), deferredReplies: deferredReplies, active: make(map[*Meter]struct{})}
 }
 
+// NewManualProfile returns a profile without a timer, for a benchmark that times [Profile.Sweep].
+func NewManualProfile() *Profile {
+	p := NewProfile(false)
+	p.scheduled = true
+	return p
+}
+
 // Totals returns the calls and the busy time since the start, the waiting calls, and the slowest
 // recent run.
 func (p *Profile) Totals() Usage {
@@ -46,7 +53,7 @@ func (p *Profile) Totals() Usage {
 
 // Keys returns the recent usage of the active keys, and of those in the sketches.
 func (p *Profile) Keys() map[string]Usage {
-	p.sweep()
+	p.Sweep()
 	all := make(map[string]Usage)
 	add := func(key string, later Usage) {
 		if later == (Usage{}) {
@@ -93,7 +100,7 @@ func (p *Profile) list(m *Meter, first bool) {
 		p.mu.Lock()
 		p.scheduled = false
 		p.mu.Unlock()
-		p.sweep()
+		p.Sweep()
 	})
 }
 
@@ -115,8 +122,8 @@ func (p *Profile) retire(m *Meter, unswept Usage, recent windows[Usage]) {
 	}
 }
 
-// sweep adds the counts of the listed meters to the totals.
-func (p *Profile) sweep() {
+// Sweep adds the counts of the listed meters to the totals.
+func (p *Profile) Sweep() {
 	p.sweeping.Lock()
 	defer p.sweeping.Unlock()
 	p.mu.Lock()

@@ -1,4 +1,4 @@
-package hotkeys_test
+package entity_test
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func BenchmarkMeter(b *testing.B) {
 			for i := range keys {
 				keys[i] = strconv.Itoa(i)
 				call(i)
-				meters[i].Init(profile, keys[i], mailbox{h.Server()})
+				meters[i].Init(profile, keys[i], serverMailbox{h.Server()})
 			}
 			var calls int
 			var calling, metering time.Duration
@@ -76,7 +76,7 @@ func BenchmarkSketch(b *testing.B) {
 		calls, calling, began = calls+len(keys), calling+time.Since(began), time.Now()
 		for i := range keys {
 			m := &meters[i]
-			m.Init(profile, keys[i], mailbox{h.Server()})
+			m.Init(profile, keys[i], serverMailbox{h.Server()})
 			for _, handler := range []bool{false, true} { // Init, and the call
 				m.Begin(handler)
 				m.End(i)
@@ -111,7 +111,7 @@ func startIdleKind(b *testing.B, maxActive int) *entity.Host {
 	return h
 }
 
-// A mailbox reads the queue of a server, as an activation does.
-type mailbox struct{ server *genserver.Server }
+// A serverMailbox reads the queue of a server, as an activation does.
+type serverMailbox struct{ server *genserver.Server }
 
-func (m mailbox) Waiting() int { return m.server.Stats().Waiting }
+func (m serverMailbox) Waiting() int { return m.server.Stats().Waiting }
