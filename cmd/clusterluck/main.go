@@ -11,6 +11,8 @@ package main
 
 import (
 	"os"
+
+	_ "modernc.org/sqlite" // the driver that package database opens
 )
 
 func main() {

@@ -15,7 +15,6 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
-	_ "modernc.org/sqlite" // registers the driver
 )
 
 // The parsers of the drivers quote their input, and a mistyped password can end up in any field. No error
@@ -121,6 +120,7 @@ func (e engine) newPool(source string) (*sql.DB, error) {
 		if !isFile(path) {
 			return nil, errNoFile
 		}
+		// Package main registers the driver, so that the tests of other packages need not link it.
 		return sql.Open("sqlite", fmt.Sprintf("file:%s?mode=rw&_pragma=busy_timeout(5000)", url.PathEscape(path)))
 	}
 	if isQuoted(source) {

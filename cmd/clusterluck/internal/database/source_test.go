@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "modernc.org/sqlite"
 )
 
 // fieldsOf returns the parts of a source that errors may show, and its password. It makes no connection.
