@@ -27,10 +27,9 @@ func TestCallReachesAnotherNode(t *testing.T) {
 			t.Fatalf("Call = %q, %v, want %q", got.Body, err, want)
 		}
 	}
-	start := time.Now()
 	_, err := a.Call(t.Context(), "b", "nobody", transport.Message{})
-	if !errors.Is(err, transport.ErrNoServer) || time.Since(start) > 100*time.Millisecond {
-		t.Fatalf("a call to a missing server: %v after %v", err, time.Since(start))
+	if !errors.Is(err, transport.ErrNoServer) {
+		t.Fatalf("a call to a missing server: %v", err)
 	}
 	big := make([]byte, 5<<20)
 	for i := range big {

@@ -4,7 +4,9 @@ package pages_test
 
 import (
 	"cmp"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -246,11 +248,21 @@ func (s *session) startNode(words []string, want string) {
 	}
 }
 
+// freeAddr returns an address for a program that cannot report its port. The port is below the range
+// that systems assign, so no other test's listener or connection can take it before the program listens.
 func (s *session) freeAddr() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(s.t, err)
-	defer l.Close()
-	return l.Addr().String()
+	const first, ports = 20_000, 12_000
+	var err error
+	for range 100 {
+		var l net.Listener
+		l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", first+rand.IntN(ports)))
+		if err == nil {
+			must(s.t, l.Close())
+			return l.Addr().String()
+		}
+	}
+	s.t.Fatalf("found no free port: %v", err)
+	return ""
 }
 
 func accepts(addr string) bool {

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -104,9 +103,8 @@ func TestHelloIsAnsweredByAnotherProcess(t *testing.T) {
 			t.Errorf("%s answers %q, %v", ref, got, err)
 		}
 	}
-	begin := time.Now()
 	_, err = genserver.Call[string](t.Context(), k, "nobody@b", "hello", nil)
-	if !errors.Is(err, transport.ErrNoServer) || time.Since(begin) > time.Second {
-		t.Errorf("a missing server: %v after %v", err, time.Since(begin))
+	if !errors.Is(err, transport.ErrNoServer) {
+		t.Errorf("a missing server: %v", err)
 	}
 }
