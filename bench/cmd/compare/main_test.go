@@ -127,6 +127,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"ring: max/mean load, 1000 nodes, 2 probes: ours <= 1.17",
 		"ring: decode and first lookup, 1000 nodes: ours/bulk build <= 1.1x",
 		"ring.variants: Rendezvous, 10 nodes: alternative/ours >= 1.2x\n",
+		"ring.replicas: 3 replicas by Rendezvous, 1000 nodes: alternative/ours >= 1.2x\n",
 		"ring.variants: batch of 256, per key, 10,000 nodes: alternative/ours >= 2.8x\n",
 		"ring: Maglev, 100 nodes: none\n",
 		"ring.variants: 3 replicas in 3 zones, 100 nodes: ours/AppendOwners <= 2x, and 2x if balanced\n",

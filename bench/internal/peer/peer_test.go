@@ -188,6 +188,9 @@ func TestScalarRendezvousAgreesWithOurs(t *testing.T) {
 			if got, want := scalar.Owner(k), ours.Owner(k); got != want {
 				t.Fatalf("%d nodes: key %q belongs to %q, want %q", n, k, got, want)
 			}
+			if got, want := scalar.(peer.Ranker).AppendThree(nil, k), ours.(peer.Ranker).AppendThree(nil, k); !slices.Equal(got, want) {
+				t.Fatalf("%d nodes: key %q has the replicas %q, want %q", n, k, got, want)
+			}
 		}
 	}
 }

@@ -9,6 +9,15 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
+// A Ranker finds three replicas by rendezvous hashing. It is not [Replicated], whose rows
+// compare rings.
+type Ranker interface {
+	// AppendThree appends the three best nodes for a key. There must be at least three.
+	AppendThree(dst []string, key string) []string
+	// Threes finds those nodes for every key, and returns the total length of the third ones.
+	Threes(keys []string) int
+}
+
 func ourRendezvousPeer() Peer {
 	return Peer{
 		Name: OurRendezvous, Module: ourModule, Kind: Other, Bulk: true,
@@ -30,6 +39,18 @@ func (r *ourRendezvous) Owner(key string) string { return r.ids[r.r.Locate(xxh3.
 func (r *ourRendezvous) Owners(keys []string) (n int) {
 	for _, k := range keys {
 		n += len(r.ids[r.r.Locate(xxh3.HashString(k))])
+	}
+	return n
+}
+
+func (r *ourRendezvous) AppendThree(dst []string, key string) []string {
+	return r.r.AppendOwners(dst, key, 3)
+}
+
+func (r *ourRendezvous) Threes(keys []string) (n int) {
+	dst := make([]string, 0, 3)
+	for _, k := range keys {
+		n += len(r.AppendThree(dst, k)[2])
 	}
 	return n
 }
@@ -79,6 +100,32 @@ func (r *scalarRendezvous) Owner(key string) string { return r.ids[r.locate(xxh3
 func (r *scalarRendezvous) Owners(keys []string) (n int) {
 	for _, k := range keys {
 		n += len(r.ids[r.locate(xxh3.HashString(k))])
+	}
+	return n
+}
+
+func (r *scalarRendezvous) AppendThree(dst []string, key string) []string {
+	const indexMask = 1<<16 - 1
+	hash := xxh3.HashString(key)
+	first, second, third := uint64(math.MaxUint64), uint64(math.MaxUint64), uint64(math.MaxUint64)
+	for i, seed := range r.seeds {
+		switch draw := mix(hash^seed)&^indexMask | uint64(i); {
+		case draw >= third:
+		case draw >= second:
+			third = draw
+		case draw >= first:
+			second, third = draw, second
+		default:
+			first, second, third = draw, first, second
+		}
+	}
+	return append(dst, r.ids[first&indexMask], r.ids[second&indexMask], r.ids[third&indexMask])
+}
+
+func (r *scalarRendezvous) Threes(keys []string) (n int) {
+	dst := make([]string, 0, 3)
+	for _, k := range keys {
+		n += len(r.AppendThree(dst, k)[2])
 	}
 	return n
 }

@@ -17,7 +17,7 @@ func (b *bench) maglev(n int) report.Work {
 	name := fmt.Sprintf("Maglev, %s nodes", size(n))
 	run := func() ([]report.Row, error) {
 		row := report.NewRow(name, "ns")
-		all, err := b.among(&row, n, peer.OurMaglev, peer.GoMaglev, peer.OurRing)
+		all, err := b.among(&row, n, owners, peer.OurMaglev, peer.GoMaglev, peer.OurRing)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func (b *bench) rendezvous(n int) report.Work {
 	name, times := fmt.Sprintf("Rendezvous, %s nodes", size(n)), rendezvousGoal(n, vectorUnit())
 	run := func() ([]report.Row, error) {
 		row := report.NewRow(name, "ns")
-		all, err := b.among(&row, n, peer.OurRendezvous, peer.ScalarRendezvous, peer.GoRendezvous)
+		all, err := b.among(&row, n, owners, peer.OurRendezvous, peer.ScalarRendezvous, peer.GoRendezvous)
 		if err != nil {
 			return nil, err
 		}
@@ -71,9 +71,29 @@ func (b *bench) rendezvous(n int) report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{report.Speedup(times)}, Table: variantsTable}
 }
 
-// among measures the owner lookups of the named contenders, adds them to the row, and
+// rendezvousReplicas compares the lookup of three replicas by our Rendezvous with a plain loop.
+func (b *bench) rendezvousReplicas(n int) report.Work {
+	const times = 1.2
+	name := fmt.Sprintf("3 replicas by Rendezvous, %s nodes", size(n))
+	run := func() ([]report.Row, error) {
+		row := report.NewRow(name, "ns")
+		threes := func(p peer.Placement) func([]string) int { return p.(peer.Ranker).Threes }
+		all, err := b.among(&row, n, threes, peer.OurRendezvous, peer.ScalarRendezvous)
+		if err != nil {
+			return nil, err
+		}
+		row.Against(times, all[0], all[1:])
+		return []report.Row{row}, nil
+	}
+	return report.Work{Name: name, Run: run, Goals: []string{report.Speedup(times)}, Table: replicasTable}
+}
+
+// owners selects the owner lookups of a placement.
+func owners(p peer.Placement) func([]string) int { return p.Owners }
+
+// among measures the selected lookups of the named contenders, adds them to the row, and
 // returns them in the order of the names.
-func (b *bench) among(row *report.Row, n int, names ...string) ([]measure.Series, error) {
+func (b *bench) among(row *report.Row, n int, lookups func(peer.Placement) func([]string) int, names ...string) ([]measure.Series, error) {
 	f, err := b.some(n, names...)
 	if err != nil {
 		return nil, err
@@ -85,7 +105,7 @@ func (b *bench) among(row *report.Row, n int, names ...string) ([]measure.Series
 		if i < 0 {
 			return nil, fmt.Errorf("%s was not built with %d nodes", name, n)
 		}
-		cs, of = append(cs, measure.Contender{Name: name, Run: f.members[i].pl.Owners}), append(of, f.members[i])
+		cs, of = append(cs, measure.Contender{Name: name, Run: lookups(f.members[i].pl)}), append(of, f.members[i])
 	}
 	all := measure.Lookups(b.lookups(), b.keys(), cs)
 	judge(row, of, all)
