@@ -44,6 +44,19 @@ groups:
           summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them."
           runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmemberunreachable
 
+      # Each gauge stays 1 for a minute after a request has failed, so these need no delay. A rollout fails
+      # no request, and neither does a pool that nobody calls.
+      - alert: ClusterluckPoolEmpty
+        expr: sum by (job, pool) (clusterluck_pool_failing) > 0
+        annotations:
+          summary: "The pool {{ $labels.pool }} has no live member, and the requests of {{ $value }} nodes to it fail."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckpoolempty
+      - alert: ClusterluckServerDead
+        expr: clusterluck_server_dead == 1
+        annotations:
+          summary: "Server {{ $labels.server }} at {{ $labels.instance }} has crashed and was not restarted, so its share of a pool's requests fails."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckserverdead
+
       # The loss alerts have no delay, so that one burst fires them. A counter's series can
       # appear with the first loss after a start, which increase misses. The second line catches
       # a series that is new or has returned with another value. The third catches one that has
@@ -59,6 +72,14 @@ groups:
         annotations:
           summary: "Server {{ $labels.server }} at {{ $labels.instance }} lost messages: its mailbox was full, or it terminated."
           runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmessageslost
+      - alert: ClusterluckServerCrashed
+        expr: |
+          increase(clusterluck_server_crashes_total{server!~"[$].*"}[10m]) > 0
+          or (clusterluck_server_crashes_total{server!~"[$].*"} > 0 unless clusterluck_server_crashes_total == last_over_time(clusterluck_server_crashes_total[1d] offset 10m))
+          or ((clusterluck_server_crashes_total{server!~"[$].*"} > 0 unless clusterluck_server_crashes_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
+        annotations:
+          summary: "Server {{ $labels.server }} at {{ $labels.instance }} has crashed. Its log has the stack."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckservercrashed
       - alert: ClusterluckCastsDropped
         expr: |
           increase(clusterluck_casts_dropped_total[10m]) > 0

@@ -4,6 +4,7 @@ package membership
 
 import (
 	"context"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/hosts"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -15,6 +16,10 @@ func (c *Cluster) initHosts() {
 	c.drainer = hosts.NewDrainer(hosts.Node{
 		ID: c.cfg.ID, Life: c.life, Log: c.log, ProbeInterval: c.cfg.Profile.period(),
 		Hosts: c.entities.Hosts, Peers: c.peers, Out: c.Out, Updated: c.Updated,
+		Pools: hosts.Pools{
+			Served: c.servedPools, Drain: c.drainPools, Resume: c.resumePools,
+			Offered: func() []string { return c.pools.ledger.Offered(time.Now()) },
+		},
 	})
 }
 
@@ -119,26 +124,34 @@ func hostStatus(s Status) hosts.Status {
 	return hosts.Unheard
 }
 
+// memberStats has the fields of [MemberEntities].
+type memberStats = hosts.MemberStats[EntityStats, PoolHealth]
+
 // entityStats is like [Operator.Entities], but works with every release, and tells them apart.
-func (o Operator) entityStats(ctx context.Context) (hosts.MemberStats[EntityStats], error) {
+func (o Operator) entityStats(ctx context.Context) (memberStats, error) {
 	s, err := o.State(ctx)
-	stats := hosts.MemberStats[EntityStats]{Node: o.Node, Outdated: !s.Drains, StoreHealthUnknown: !s.StoreHealth}
+	stats := memberStats{Node: o.Node, Outdated: !s.Drains, StoreHealthUnknown: !s.StoreHealth}
 	if err == nil && s.EntityKinds > 0 {
 		stats.Kinds, err = o.Entities(ctx)
 	}
 	if err == nil && s.UnhostedKinds > 0 {
 		stats.Unhosted, err = o.Unhosted(ctx)
 	}
+	if err == nil && s.PoolHealth {
+		stats.Pools, err = o.PoolHealth(ctx)
+	}
 	return stats, err
 }
 
 // collectEntities implements [Operator.Census].
 func collectEntities(ctx context.Context, p hosts.Peers) (all []MemberEntities, err error) {
-	found, err := hosts.Collect(ctx, p, func(ctx context.Context, id string) (hosts.MemberStats[EntityStats], error) {
+	found, err := hosts.Collect(ctx, p, func(ctx context.Context, id string) (memberStats, error) {
 		return Operator{Kernel: p.Kernel, Node: id}.entityStats(ctx)
 	})
 	for _, m := range found {
-		all = append(all, MemberEntities(m))
+		if len(m.Kinds) > 0 || len(m.Unhosted) > 0 || !m.Pools.isZero() || m.Error != "" {
+			all = append(all, MemberEntities(m))
+		}
 	}
 	return all, err
 }

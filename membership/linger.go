@@ -11,12 +11,6 @@ import (
 // lingers: its core is standalone, but its view and the identity of its links remain those of its last
 // ring until it closes. It sends no more gossip, which would make the members restrict those links.
 
-// prepareStop implements prestart.Node.PrepareStop.
-func (c *Cluster) prepareStop(asyncLimit time.Duration) {
-	c.do(func(g *gossip, _ time.Time) { g.mayLinger = true })
-	c.programServers().SetAsyncLimit(asyncLimit)
-}
-
 // isLingering reports whether the node lingers, and records that for [Cluster.Out].
 func (g *gossip) isLingering() bool {
 	if g.mayLinger && g.node.Out() {

@@ -4,12 +4,9 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
@@ -29,34 +26,6 @@ func (c *Cluster) finishPools(ctx context.Context) error {
 		return err
 	}
 	return c.programServers().Wait(ctx, asyncPatience)
-}
-
-// closePools implements prestart.Node.DrainPools.
-func (c *Cluster) closePools(ctx context.Context) error {
-	c.pools.finishing.Add(1)
-	c.pools.ledger.Close()
-	pools := c.pools.ledger.Registered()
-	if len(pools) == 0 {
-		return nil
-	}
-
-	err := c.announcePools()
-	if err == nil {
-		err = c.drainEach(ctx, pools)
-	}
-	_ = c.programServers().Wait(ctx, math.MaxInt64) // their stop has more time, and reports what is left
-	return err
-}
-
-// drainEach revokes the permits of the given pools concurrently.
-func (c *Cluster) drainEach(ctx context.Context, pools []string) error {
-	errs := make([]error, len(pools))
-	var all sync.WaitGroup
-	for i, name := range pools {
-		all.Go(func() { errs[i] = c.Pool(name).wrap(c.revokeGrants(ctx, name)) })
-	}
-	all.Wait()
-	return errors.Join(errs...)
 }
 
 // announcePools makes the node's metadata follow its ledger.

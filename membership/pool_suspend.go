@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -38,20 +37,37 @@ func (c *Cluster) withPoolsDrained(ctx context.Context, ids []string, change fun
 	return err
 }
 
-// suspendPools sends cmdSuspendPools to those of the members that are in a pool.
+// suspendPools sends cmdSuspendPools to those of the members that need it.
 func (c *Cluster) suspendPools(ctx context.Context, ids []string, d, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, id := range ids {
-		if m, _ := c.Member(id); len(hostmeta.Pools(m.Meta)) == 0 || c.view.Load().down(id) {
-			continue
-		}
 		all.Go(func() {
+			if !c.hasPoolWork(ctx, id) {
+				return
+			}
 			if _, err := genserver.Call[struct{}](ctx, c.kernel, EndpointName+"@"+id, cmdSuspendPools, d); err != nil && d > 0 {
 				c.log.Warn("failed to drain the pools of a departing member", "member", id, "err", err)
 			}
 		})
 	}
 	all.Wait()
+}
+
+// hasPoolWork reports whether a member is in a pool, or is still finishing the work of an operator's drain.
+func (c *Cluster) hasPoolWork(ctx context.Context, id string) bool {
+	m, _ := c.Member(id)
+	if len(m.Pools()) > 0 {
+		return true
+	}
+	if m.Status != StatusAlive {
+		return false
+	}
+
+	// A member without pools must not delay its own removal by being unresponsive.
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period()/2)
+	defer cancel()
+	s, _ := Operator{Kernel: c.kernel, Node: id}.State(ctx)
+	return s.PoolHealth
 }

@@ -10,9 +10,10 @@ import (
 // A saver writes states to disk one at a time. Of the states that are queued, it keeps only
 // the newest.
 type saver struct {
-	busy  bool
-	next  *effect.Save    // the queued state, or nil
-	ended chan<- struct{} // closed when the last is written; nil until the node closes
+	busy    bool
+	failing bool            // the last save has failed
+	next    *effect.Save    // the queued state, or nil
+	ended   chan<- struct{} // closed when the last is written; nil until the node closes
 }
 
 func (g *gossip) save(s *effect.Save) {
@@ -50,10 +51,7 @@ func (g *gossip) writeNext() {
 			err = g.store.Save(codec.StateVersion(s.State), state)
 		}
 		g.do(func(g *gossip, now time.Time) {
-			if err != nil {
-				g.log.Error("failed to save state", "err", err)
-			}
-			g.events.saved(now, err)
+			g.reportSave(now, err)
 			g.node.Saved(now, s.Seq, err, &g.out)
 			if g.saver.next != nil && g.out.Save != nil { // the queued state may hold changes that have just failed
 				g.saver.next, g.out.Save = g.out.Save, nil
@@ -61,4 +59,15 @@ func (g *gossip) writeNext() {
 			g.writeNext()
 		})
 	}()
+}
+
+// reportSave emits Unsaved when saving starts to fail, and Saved when it recovers.
+func (g *gossip) reportSave(now time.Time, err error) {
+	switch {
+	case err != nil && !g.saver.failing:
+		g.emit(g.log, compactEvent{at: now.UnixNano(), kind: unsaved, why: err.Error()}, "err", err)
+	case err == nil && g.saver.failing:
+		g.emit(g.log, compactEvent{at: now.UnixNano(), kind: saved})
+	}
+	g.saver.failing = err != nil
 }

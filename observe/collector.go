@@ -8,18 +8,20 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // NewCollector returns a collector of the metrics of the node c: its ring, connections,
-// servers and entities. A scrape costs O(ring points + servers + active entities), and waits
+// servers, pools and entities. A scrape costs O(ring points + servers + active entities), and waits
 // for up to 800 ms while the members have different rings.
 //
 // The counters of a server remain after it stops, with the values of the last scrape that
-// saw it. For an exact count of the requests to short-lived servers, use [Latency]. The counters
-// of a kind of entity are exact, and include the hosts that have closed.
+// saw it. For an exact count of the requests to short-lived servers, use [Latency]. The crashes
+// of a server and the counters of a kind of entity are exact, and include the servers and hosts
+// that have ended.
 //
 // The gauge clusterluck_ready follows the rules of [clusterhttp.Handler.Ready]. To make it
 // reflect [clusterhttp.Handler.Drain] or a probe of your own, use [NewCollectorWithProbe].
@@ -41,7 +43,7 @@ func NewCollectorWithProbe(c *membership.Cluster, ready func(context.Context) er
 	if c == nil || ready == nil {
 		return NewCollector(c)
 	}
-	x := &collector{cluster: c, ready: ready, totals: make(map[string]serverCounts)}
+	x := &collector{cluster: c, ready: ready, totals: make(map[string]serverCounts), crashes: make(map[string]uint64)}
 	// The node's own servers keep their labels, however many the program starts.
 	x.serverLabels.admit("gossip", maxServers)
 	x.serverLabels.admit(membership.EndpointName, maxServers)
@@ -77,7 +79,7 @@ var (
 	mMembers = gauge("members", "Number of ring members, by status as seen by this node.", "status")
 	mAgree   = gauge("views_agree", "1 if all live members have the same ring.")
 	mReady   = gauge("ready", "1 if the node is ready for traffic, as reported by /readyz.")
-	mShare   = gauge("owned_ratio", "Fraction of the key space that this node owns.")
+	mShare   = gauge("owned_ratio", "Fraction of the key space that this node owns in the cluster's ring.")
 
 	mIDs         = gauge("ring_ids", "Node IDs that count toward the ring's limit of 65,536, including those of former members.")
 	mCollections = counter("ring_collections", "Times that the ring has forgotten a batch of former members.")
@@ -109,7 +111,8 @@ var (
 var metrics = [...]metric{
 	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
 	mRelayed, mRelaying, mUnreachable, mIDs, mCollections, mBlockers,
-	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes, mExpiredCalls,
+	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes, mExpiredCalls, mServerDead,
+	mPoolMembers, mPoolShare, mPoolDrained, mPoolFailing,
 	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
 	mCommits, mCrashed, mKilled, mDraining, mMessages, mOldestMessage, mLateAlarms, mOldestAlarm,
 	mParked, mPaused, mSettling, mEntityCalls, mEntityBusy, mEntityWaiting, mEntitySlowest,
@@ -118,13 +121,15 @@ var metrics = [...]metric{
 
 // A collector reads the node when it is scraped.
 type collector struct {
-	cluster                                *membership.Cluster
-	ready                                  func(context.Context) error
-	serverLabels, reasonLabels, kindLabels labelSet
+	cluster *membership.Cluster
+	ready   func(context.Context) error
 
-	mu     sync.Mutex
-	last   map[string]serverCounts // by server name, as of the previous scrape
-	totals map[string]serverCounts // by label
+	serverLabels, reasonLabels, kindLabels, poolLabels labelSet
+
+	mu      sync.Mutex
+	last    map[string]serverCounts // by server name, as of the previous scrape
+	totals  map[string]serverCounts // by label
+	crashes map[string]uint64       // for each label that a scrape has seen
 }
 
 // Describe implements [prometheus.Collector].
@@ -139,7 +144,10 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	put := func(m metric, value float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(m.desc, m.kind, value, labels...)
 	}
-	c.ring(put)
+	members, health := c.cluster.Members(), c.cluster.PoolHealth()
+	c.ring(put, members)
+	c.pools(put, members, health)
+	c.deadServers(put, health)
 	c.links(put)
 	kinds := c.cluster.EntityTotals()
 	c.servers(put, kinds)
@@ -148,11 +156,11 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 
 type putter func(m metric, value float64, labels ...string)
 
-func (c *collector) ring(put putter) {
+func (c *collector) ring(put putter, members []membership.Member) {
 	count := map[membership.Status]int{
 		membership.StatusAlive: 0, membership.StatusSuspect: 0, membership.StatusDown: 0, membership.StatusStopped: 0, membership.StatusUnheard: 0,
 	}
-	for _, m := range c.cluster.Members() {
+	for _, m := range members {
 		count[m.Status]++
 	}
 	for status, n := range count {
@@ -160,17 +168,21 @@ func (c *collector) ring(put putter) {
 	}
 	put(mAgree, probe(c.cluster.WaitConverged))
 	put(mReady, probe(c.ready))
-	share := 0.0
-	for _, s := range c.cluster.Ring().Ownership() {
-		if s.ID == c.cluster.ID() {
-			share = s.Fraction
-		}
-	}
-	put(mShare, share)
+	put(mShare, ownedShare(c.cluster.Ring(), c.cluster.ID()))
 	state := c.cluster.State()
 	put(mIDs, float64(state.IDs))
 	put(mCollections, float64(state.Collections))
 	put(mBlockers, float64(state.CollectionBlockers))
+}
+
+// ownedShare returns the fraction of a ring's keys that a node owns.
+func ownedShare(ring *hashring.Snapshot, id string) float64 {
+	for _, s := range ring.Ownership() {
+		if s.ID == id {
+			return s.Fraction
+		}
+	}
+	return 0
 }
 
 func (c *collector) links(put putter) {
@@ -218,41 +230,50 @@ func (c *collector) servers(put putter, kinds []membership.EntityStats) {
 	defer c.mu.Unlock()
 	k := c.cluster.Kernel()
 	current, waiting := make(map[string]serverCounts, len(c.last)), make(map[string]int)
+
+	// The kernel counts the crashes of a server once that has ended. Read in this order, the sum may
+	// miss some until the next scrape, but counts none twice.
+	crashes := make(map[string]uint64)
+	for label, n := range k.Stats().Crashes {
+		crashes[c.serverLabels.admit(label, maxServers)] += n
+	}
 	for _, name := range k.Names() {
 		s, ok := genserver.StatsOf(k, name)
 		if !ok {
 			continue
 		}
 		label := c.serverLabels.admit(genserver.Label(name), maxServers)
-		counts := serverCounts{s.Handled, s.Failed, s.Overloads + s.Dropped + s.Unhandled, s.Crashes, s.Expired}
+		counts := serverCounts{s.Handled, s.Failed, s.Overloads + s.Dropped + s.Unhandled, s.Expired}
 		current[name] = counts
 		waiting[label] += s.Waiting
+		crashes[label] += s.Crashes
 		c.totals[label] = c.totals[label].add(c.last[name], counts)
 	}
 	c.last = current
-	// A crash ends an entity's server, so a scrape rarely sees one. The host counts them all.
-	crashed := make(map[string]uint64)
+
+	// A host also counts the panics that do not end an entity's server.
+	ofHosts := make(map[string]uint64)
 	for _, e := range kinds {
-		label := c.serverLabels.admit("$"+e.Kind, maxServers)
-		crashed[label] += e.Crashed
-		if _, ok := c.totals[label]; !ok {
-			c.totals[label] = serverCounts{}
+		ofHosts[c.serverLabels.admit("$"+e.Kind, maxServers)] += e.Crashed
+	}
+	for _, counts := range []map[string]uint64{crashes, ofHosts} {
+		for label, n := range counts {
+			c.crashes[label] = max(c.crashes[label], n)
 		}
 	}
-	for label, total := range c.totals {
-		total[crashCount] = max(total[crashCount], crashed[label])
+
+	for label, crashes := range c.crashes {
+		total := c.totals[label]
+		put(mCrashes, float64(crashes), label)
 		put(mWaiting, float64(waiting[label]), label)
-		for i, m := range [...]metric{mHandled, mFailed, mUnrun, mCrashes, mExpiredCalls} {
+		for i, m := range [...]metric{mHandled, mFailed, mUnrun, mExpiredCalls} {
 			put(m, float64(total[i]), label)
 		}
 	}
 }
 
-// serverCounts holds the counts of handled, failed and lost messages, of crashes, and of expired calls.
-type serverCounts [5]uint64
-
-// crashCount is the index of the crashes in a serverCounts.
-const crashCount = 3
+// serverCounts holds the counts of handled, failed and lost messages, and of expired calls.
+type serverCounts [4]uint64
 
 // add returns s plus the increase from before to after.
 func (s serverCounts) add(before, after serverCounts) serverCounts {

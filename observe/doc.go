@@ -23,6 +23,7 @@
 //	code    32, in addition to the codes of package transport
 //	reason  100
 //	kind    100 kinds of entity
+//	pool    100
 //
 // Further values, values longer than 255 bytes and invalid UTF-8 are reported as "_OTHER".
 // An admitted value is never evicted. Incoming and outgoing requests have separate limits

@@ -18,6 +18,7 @@ const (
 	maxCodes      = 32
 	maxReasons    = 100
 	maxKinds      = 100 // of entities
+	maxPools      = 100
 	maxLabelBytes = 255
 )
 

@@ -3,12 +3,14 @@ package transport
 import (
 	"maps"
 	"sync"
+	"time"
 )
 
 // Stats is a snapshot of a kernel's metrics. Fields of type int are gauges. All
-// others are counters, cumulative since the kernel started. The maps are keyed by
-// the Reason of the corresponding [Event]; beyond 64 distinct reasons, the rest
-// are counted under "others". The counts of casts omit Config.BestEffort.
+// other numbers are counters, cumulative since the kernel started. Unless stated
+// otherwise, the maps are keyed by the Reason of the corresponding [Event]; beyond 64
+// distinct reasons, the rest are counted under "others". The counts of casts omit
+// Config.BestEffort.
 type Stats struct {
 	// Peers is the number of known peers, and Links the number of open connections to them.
 	// A peer can have several while calls and streams finish on those that were replaced.
@@ -74,6 +76,17 @@ type Stats struct {
 	// AcceptErrors counts errors from the listener, such as running out of file
 	// descriptors.
 	AcceptErrors uint64
+
+	// Crashes counts the crashes of the GenServers that have ended, by their genserver.Label.
+	// Beyond 100 labels, the rest are counted under "others". A server that is still
+	// registered has its own count.
+	Crashes map[string]uint64
+
+	// Dead holds up to 100 GenServers that have crashed permanently, or whose supervisor
+	// has given up, until their name is registered again. It maps each name to the time
+	// when a request from another node was last refused, or to the zero time. It omits the
+	// names that start with "$".
+	Dead map[string]time.Time
 }
 
 // reasonsMax limits the distinct reasons in each map of Stats, because peers can choose reasons.
@@ -132,6 +145,7 @@ func (k *Kernel) Stats() Stats {
 		s.Accepted, s.Authenticated, s.AcceptErrors = g.Accepted, g.Authenticated, g.AcceptErrors
 		s.Throttled, s.Evicted, s.Expired = g.Throttled, g.Evicted, g.Expired
 	}
+	k.registry.describeEnded(&s)
 	s.Relaying = k.relay.len()
 	for _, l := range k.links() {
 		if !l.attached.Load() || l.isGone() {

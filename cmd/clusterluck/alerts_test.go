@@ -31,6 +31,9 @@ func TestPromtoolAlertRules(t *testing.T) {
 		errs      = `clusterluck_entity_store_errors_total{job="p",instance="a",kind="cart"}`
 		expired   = `clusterluck_server_expired_total{job="p",instance="a",server="s"}`
 		refused   = `clusterluck_entity_calls_refused_total{job="p",instance="a",kind="cart"}`
+		members   = `clusterluck_pool_members{job="p",instance="a",pool="mail"}`
+		empty     = `clusterluck_pool_failing{job="p",instance="a",pool="mail"}`
+		panics    = `clusterluck_server_crashes_total{job="p",instance="a",server="s"}`
 		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
@@ -58,6 +61,13 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"a link stays relayed", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x54"}, "LinkRelayed", "p"},
 		{"a link is relayed briefly", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x2 0x51"}, "", ""},
 		{"no relay helps", series{`clusterluck_members_unreachable{job="p",instance="a"}`: "0x5 1x54"}, "MemberUnreachable", "p"},
+		{"requests fail on an empty pool", series{members: "1x20 0x39", empty: "0x20 1x39"}, "PoolEmpty", "p"},
+		{"one request fails on a pool that never had a member", series{empty: "_x20 1 0x38"}, "PoolEmpty", "p"},
+		{"the only member of a pool restarts while requests wait", series{members: "1x20 0 1x38", empty: "0x60"}, "", ""},
+		{"a pool is retired", series{members: "3x20 2 1 0x37", empty: "0x60"}, "", ""},
+		{"a server stays dead", series{`clusterluck_server_dead{job="p",instance="a",server="s"}`: "1x60"}, "ServerDead", "p"},
+		{"a server crashes", series{panics: "0x20 1x39"}, "ServerCrashed", "p"},
+		{"a new server crashes", series{panics: "_x20 1x39"}, "ServerCrashed", "p"},
 		{"a server loses a burst", series{server: "0x20 40x39"}, "MessagesLost", "p"},
 		{"a new server loses a burst", series{server: "_x20 40x39"}, "MessagesLost", "p"},
 		{"a node restarts and loses nothing", series{server: "0x20 _x3 0x36"}, "", ""},
@@ -106,11 +116,11 @@ func TestPromtoolAlertRules(t *testing.T) {
 	}
 	t.Run("old losses resolve, also across a gap in the scrapes", func(t *testing.T) {
 		old := "0 9x29 _x20 9x9"
-		checkAlerts(t, series{ready: "1x30 _x20 1x9", server: old, dropped: old, lost: old, discarded: old, merged: old, crashed: old, killed: old}, `count_over_time(ALERTS[40m])`, "", "")
+		checkAlerts(t, series{ready: "1x30 _x20 1x9", server: old, dropped: old, lost: old, discarded: old, merged: old, crashed: old, killed: old, panics: old}, `count_over_time(ALERTS[40m])`, "", "")
 	})
 	for name, alert := range map[string]string{
 		server: "MessagesLost", dropped: "CastsDropped", lost: "CastsLost", discarded: "EntitiesDiscarded",
-		merged: "EntitiesMerged", crashed: "EntitiesCrashed", killed: "EntitiesKilled",
+		merged: "EntitiesMerged", crashed: "EntitiesCrashed", killed: "EntitiesKilled", panics: "ServerCrashed",
 	} {
 		// The series ends with a restart, and returns 30 minutes later with a new loss.
 		for when, input := range map[string]series{

@@ -1,10 +1,17 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 func TestStatusAndEventsShowPools(t *testing.T) {
@@ -19,4 +26,117 @@ func TestStatusAndEventsShowPools(t *testing.T) {
 			t.Errorf("%s does not print %q:\n%s", command, want, got)
 		}
 	}
+}
+
+// servePool registers the nodes in a pool, whose server has the same name. That replies with the ID of its
+// node, and panics on the key "bad".
+func servePool(t *testing.T, pool string, nodes ...*membership.Cluster) {
+	t.Helper()
+	for _, n := range nodes {
+		s, err := genserver.Start(n.Kernel(), pool, func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "work", func(_ context.Context, _ genserver.From, key string) (string, error) {
+				if key == "bad" {
+					panic("bad key")
+				}
+				return n.ID(), nil
+			})
+			return nil
+		})
+		if err = errors.Join(err, n.Pool(pool).Register(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Kill)
+	}
+	<-time.After(time.Second) // for gossip
+}
+
+func callPool(from *membership.Cluster, pool, key string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return membership.CallPool[string](ctx, from.Pool(pool), membership.KeyCall{Key: key, Server: pool, Event: "work", Value: key})
+}
+
+func TestOwnersStatusAndPlanFollowThePools(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		servePool(t, "images", nodes[:2]...)
+		servePool(t, "mail", nodes[2])
+		args := append(to(nodes[0]), "owners", "-o", "json")
+		for i := range 50 {
+			args = append(args, fmt.Sprint(i))
+		}
+		var places []struct {
+			Key   string
+			Pools map[string]string
+		}
+		if err := json.Unmarshal([]byte(wantSays(t, cli.ExitOK, args)), &places); err != nil || len(places) != 50 {
+			t.Fatalf("got %d keys, %v", len(places), err)
+		}
+		for _, p := range places {
+			if served, err := callPool(nodes[2], "images", p.Key); p.Pools["images"] != served || p.Pools["mail"] != "c" {
+				t.Errorf("%s (%v) serves the key %s, whose owners are %v", served, err, p.Key, p.Pools)
+			}
+		}
+
+		share := cli.Percent(nodes[0].Pool("images").Ring().Ownership()[0].Fraction)
+		script(t, nodes[0], cli.ExitOK, "owners 0\nstatus", "images: "+places[0].Pools["images"]+", mail: c", "POOL MEMBER OWNS images a "+share, "mail c 100.0%")
+		script(t, nodes[1], cli.ExitOK, "plan remove a c", "images "+share+" 1", "mail 100.0% none")
+	})
+}
+
+func TestDrainTakesANodeOutOfItsPools(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		servePool(t, "images", nodes[:2]...)
+		script(t, nodes[2], cli.ExitOK, "check --restart b\ndrain a\nwait --restart a", "a is drained, and stays out of the pool images", "a can restart now")
+		for i := range 20 {
+			if served, err := callPool(nodes[2], "images", fmt.Sprint(i)); served != "b" {
+				t.Errorf("the key %d reaches %q, %v", i, served, err)
+			}
+		}
+		script(t, nodes[2], cli.ExitOK, "status\ncheck", "drained: a", "a alive,drained", "a is drained: to undo that")
+
+		const last = "b is the only member of pool images"
+		script(t, nodes[2], cli.ExitDegraded, "check --restart b", last)
+		script(t, nodes[2], cli.ExitTimeout, "wait --restart b --timeout 2s", last)
+		script(t, nodes[2], cli.ExitFailed, "drain b", `last member of pool "images"`, "--allow-last-host")
+		script(t, nodes[2], cli.ExitDegraded, "drain b --allow-last-host\ncheck", "pool images has no live member: run clusterluck drain NODE --undo for a and b")
+		script(t, nodes[2], cli.ExitOK, "drain a --undo\nwait --agree\ncheck", "a serves the pool images again")
+	})
+}
+
+func TestCheckFailsWhileRequestsToAnEmptyPoolDo(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b")
+		servePool(t, "mail", nodes[0])
+		if err := nodes[0].Pool("mail").Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		script(t, nodes[0], cli.ExitOK, "check")
+
+		_, _ = callPool(nodes[1], "mail", "key")
+		const problem = "pool mail has no live member, and requests from b fail"
+		script(t, nodes[0], cli.ExitDegraded, "check", "some pools are empty", problem)
+		script(t, nodes[0], cli.ExitOK, "status", problem)
+		script(t, nodes[0], cli.ExitOK, "entity kinds", "no member hosts entities")
+		<-time.After(time.Minute)
+		script(t, nodes[0], cli.ExitOK, "check")
+	})
+}
+
+func TestCheckNamesADeadServerAndAllowsItsRestart(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		servePool(t, "mail", nodes[:2]...)
+		dead, _ := nodes[2].Pool("mail").Ring().Owner("bad")
+		other := map[string]string{"a": "b", "b": "a"}[dead]
+		_, _ = callPool(nodes[2], "mail", "bad")
+
+		script(t, nodes[2], cli.ExitDegraded, "check", "server mail on "+dead+" has crashed")
+		script(t, nodes[2], cli.ExitDegraded, "check -o ndjson", `"degraded":true`, `"dead_servers":["mail"]`)
+		script(t, nodes[2], cli.ExitOK, "servers "+dead, "were not restarted: mail")
+		script(t, nodes[2], cli.ExitOK, "check --restart "+dead, dead+" can restart now")
+		script(t, nodes[2], cli.ExitDegraded, "check --restart "+other, "without a crashed server")
+		script(t, nodes[2], cli.ExitOK, "drain "+dead+"\ncheck")
+	})
 }

@@ -74,6 +74,7 @@ type Handler struct {
 	draining  atomic.Bool
 	planning  sync.Mutex // one plan at a time, because each copies the ring
 	rings     ringCache
+	pools     poolRings
 	surveyor  surveyor
 	queues    queueCache
 	grace     gracePeriod

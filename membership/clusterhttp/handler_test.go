@@ -281,6 +281,53 @@ func TestPageAndStateShowPools(t *testing.T) {
 	}
 }
 
+func TestOwnersAndPlanFollowThePools(t *testing.T) {
+	nodes := cluster(t, "a", "b")
+	if err := nodes[1].Pool("mail").Register(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	_, url := serve(t, nodes[1], "")
+	for _, key := range []string{"1", "2", "3", "4"} {
+		if got := decode[struct{ Pools map[string]string }](t, url+"/api/v1/owners?key="+key).Pools; got["mail"] != "b" {
+			t.Errorf("the key %s has the owners %v, want b in the pool", key, got)
+		}
+	}
+	for id, want := range map[string]float64{"a": 0, "b": 1} {
+		if got := decode[struct{ Pools map[string]float64 }](t, url+"/api/v1/plan?remove="+id).Pools; got["mail"] != want {
+			t.Errorf("the removal of %s moves %v of the pools' keys, want %v", id, got, want)
+		}
+	}
+}
+
+func TestPageOfAClientNamesThePoolOnWhichItsRequestsFail(t *testing.T) {
+	cookie := transport.NewCookie()
+	member, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: cookie, Profile: membership.Local})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	client, err := membership.Start(t.Context(), membership.Config{Client: true, Join: []string{member.Addr()}, Cookie: cookie, Profile: membership.Local})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.WaitConverged(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	_ = client.Pool("mail").Cast(ctx, membership.KeyCall{Server: "mail", Event: "send"})
+	_, url := serve(t, client, "")
+	got := decode[struct {
+		Sentence string
+		Trouble  bool
+	}](t, url+"/api/v1/state")
+	if !got.Trouble || got.Sentence != "The pool mail has no live member." {
+		t.Errorf("the headline is %+v", got)
+	}
+}
+
 func TestPageWithoutScriptListsAbsentMembersFirst(t *testing.T) {
 	c := cluster(t, "a")[0]
 	if err := c.Insert(t.Context(), membership.Node{ID: "z", Addr: "127.0.0.1:1"}); err != nil {

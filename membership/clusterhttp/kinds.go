@@ -132,16 +132,23 @@ type overview struct {
 	silent   []string // the live members in missing that were asked
 	pending  []string // the live members that have yet to be asked, or to be asked again
 	unhosted []string
+	pools    []pool
 }
 
 // newOverview combines a survey with the node's own statistics, which are more recent.
-func newOverview(s survey, members []membership.Member, self string, own []membership.EntityStats) overview {
+func newOverview(s survey, members []membership.Member, own membership.MemberEntities) overview {
 	o := overview{hosts: make(map[string][]host)}
+	self := own.Node
+	if !slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == self }) {
+		o.add(memberReport{MemberEntities: membership.MemberEntities{Node: self, Pools: own.Pools}}) // a client sends to pools too
+	}
+
 	var stats []membership.EntityStats
 	for _, m := range members {
 		report, asked := s.members[m.ID]
 		if m.ID == self {
-			report.MemberEntities = membership.MemberEntities{Node: self, Kinds: own, Unhosted: report.Unhosted}
+			own.Unhosted = report.Unhosted
+			report.MemberEntities = own
 			asked = true
 		}
 		switch {
@@ -154,10 +161,11 @@ func newOverview(s survey, members []membership.Member, self string, own []membe
 		}
 	}
 	o.unhosted = membership.KindsWithoutHost(members, stats)
+	o.pools = listPools(members, o.reports)
 	o.addQueues(members)
 	o.shareCauses()
-	if len(stats) == 0 && !slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 }) {
-		o.pending = nil // a cluster without entities has nothing to report
+	if len(stats) == 0 && len(o.pools) == 0 && !slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 }) {
+		o.pending = nil // a cluster without entities and pools has nothing to report
 	}
 	return o
 }

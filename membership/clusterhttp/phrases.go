@@ -26,8 +26,11 @@ func (s subject) does(singular, plural string) string {
 	return s.leading() + " " + singular
 }
 
-func kindsPhrase(kinds []string) string {
-	return "the entity kind " + safeID(kinds[0]) + when(len(kinds) > 1, fmt.Sprintf(" and %d more", len(kinds)-1))
+func kindsPhrase(kinds []string) string { return "the " + namesPhrase("entity kind", kinds).name }
+
+// namesPhrase names the first of some things of one sort, as in "pool mail and 2 more".
+func namesPhrase(noun string, names []string) subject {
+	return subject{name: noun + " " + safeID(names[0]) + when(len(names) > 1, fmt.Sprintf(" and %d more", len(names)-1)), plural: len(names) > 1}
 }
 
 // list names the first few of one or more members.

@@ -15,14 +15,14 @@ const (
 	notice   = "notice" // does not set the state's Trouble
 )
 
-// A Problem is a condition of some members, or of their hosts of one kind of entity.
+// A Problem is a condition of some members, of their hosts of one kind of entity, or of a pool.
 type Problem struct {
 	// Type names the condition, such as "store-fault". The types are listed at
 	// https://github.com/clusterluck/clusterluck/blob/main/docs/reference/http.md#the-live-page.
 	Type string `json:"type"`
 	// Severity is "critical", "warning" or "notice". A notice needs no attention now.
 	Severity string `json:"severity"`
-	// Kind is the affected kind, or empty if the problem concerns whole members.
+	// Kind is the affected kind, or empty if the problem concerns whole members, a pool or a server.
 	Kind string `json:"kind,omitempty"`
 	// Nodes lists the members that report the problem.
 	Nodes []string `json:"nodes,omitempty"`
@@ -47,6 +47,7 @@ func Diagnose(members []membership.Member, census []membership.MemberEntities) [
 		}
 	}
 	o.unhosted = membership.KindsWithoutHost(members, stats)
+	o.pools = listPools(members, o.reports)
 	o.addQueues(members)
 	o.shareCauses()
 	return diagnose(o, "").problems
@@ -64,6 +65,8 @@ type diagnosis struct {
 func diagnose(o overview, self string) diagnosis {
 	d := diagnosis{self: self, problems: []Problem{}}
 	d.checkUnhosted(o.unhosted)
+	d.checkPools(o.pools)
+	d.checkServers(o.reports)
 	for _, c := range conditions {
 		d.check(c, o.hosts)
 	}
@@ -174,7 +177,7 @@ func (d *diagnosis) checkMembers(o overview) {
 			older = append(older, r.Node)
 		}
 	}
-	d.addMembers("draining", warning, draining, "is", "are", " draining", ", and handing entities to other hosts")
+	d.addMembers("draining", warning, draining, "is", "are", " draining", ", and handing work to other members")
 	d.addMembers("drained", warning, drained, "is", "are", " drained", ": to undo that, run clusterluck drain NODE --undo")
 	d.addMembers("no-reply", warning, o.silent, "does", "do", " not answer requests for statistics", ", so problems there are unknown")
 	d.addMembers("older-release", olderSeverity, older, "runs", "run", " an older release that does not report store failures", " or unreadable states")

@@ -32,7 +32,7 @@ func TestHeadlineNamesMembersWhoseHealthIsUnknown(t *testing.T) {
 				tt.reply.Node = "b"
 				s.members = map[string]memberReport{"b": {MemberEntities: *tt.reply}}
 			}
-			d := diagnose(newOverview(s, members, "a", stored), "a")
+			d := diagnose(newOverview(s, members, membership.MemberEntities{Node: "a", Kinds: stored}), "a")
 			if got := strings.Join(d.sentences, " "); got != tt.sentence || d.trouble() != tt.trouble {
 				t.Errorf("got %q with trouble = %v, want %q with %v", got, d.trouble(), tt.sentence, tt.trouble)
 			}
@@ -56,7 +56,7 @@ func TestOnlyCausesAreProblems(t *testing.T) {
 	} {
 		members := []membership.Member{{ID: "a", Status: membership.StatusAlive}}
 		var types []string
-		for _, p := range diagnose(newOverview(survey{}, members, "a", []stats{tt.stats}), "a").problems {
+		for _, p := range diagnose(newOverview(survey{}, members, membership.MemberEntities{Node: "a", Kinds: []stats{tt.stats}}), "a").problems {
 			types = append(types, p.Type)
 		}
 		if got := strings.Join(types, " "); got != tt.want {

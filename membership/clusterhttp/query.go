@@ -26,6 +26,7 @@ type ownership struct {
 	Owners   []string `json:"owners"`   // the owner, followed by the replicas
 
 	Entities map[string]string `json:"entities,omitempty"` // the key's host, by kind
+	Pools    map[string]string `json:"pools,omitempty"`    // the key's owner, by pool
 }
 
 func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
@@ -52,7 +53,7 @@ func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
 	members = slices.DeleteFunc(members, func(m membership.Member) bool {
 		return m.Status == membership.StatusDown || m.Status == membership.StatusStopped
 	})
-	o := ownership{key, ring.Hash(key) >> (64 - hashring.PositionBits), lookup(key, n), make(map[string]string)}
+	o := ownership{key, ring.Hash(key) >> (64 - hashring.PositionBits), lookup(key, n), make(map[string]string), h.poolOwners(members, key)}
 	if q.Has("kind") {
 		if o.Owners = []string{h.entityHost(ring, members, q.Get("kind"), key)}; o.Owners[0] == "" {
 			replyError(w, http.StatusNotFound, fmt.Errorf("no live member hosts kind %.64q", q.Get("kind")))
@@ -94,6 +95,8 @@ func (h *Handler) entityHost(ring *hashring.Snapshot, members []membership.Membe
 type move struct {
 	Moved float64 `json:"moved"`
 	Flows []flow  `json:"flows"` // largest first
+
+	Pools map[string]float64 `json:"pools,omitempty"` // the same fraction for each pool that has a changed member
 }
 
 type flow struct {
@@ -114,12 +117,7 @@ func (h *Handler) plan(w http.ResponseWriter, r *http.Request) {
 	if r.Context().Err() != nil {
 		return // the client left while waiting for the lock
 	}
-	before := h.cluster.Ring()
-	after := before.Ring()
-	var delta *hashring.Delta
-	if err = after.Update(changes.play); err == nil {
-		delta, err = hashring.Diff(before, after.Snapshot())
-	}
+	delta, err := changes.delta(h.cluster.Ring())
 	if err != nil {
 		refuse(w, err)
 		return
@@ -128,7 +126,27 @@ func (h *Handler) plan(w http.ResponseWriter, r *http.Request) {
 	for _, f := range delta.Flows {
 		m.Flows = append(m.Flows, flow{f.From, f.To, f.Fraction})
 	}
+	m.Pools = h.planPools(changes)
 	reply(w, m)
+}
+
+// planPools returns the value of move.Pools. A node that is inserted has registered in no pool yet.
+func (h *Handler) planPools(x changes) map[string]float64 {
+	moved := make(map[string]float64)
+	for _, p := range listPools(h.cluster.Members(), nil) {
+		ring := h.cluster.Pool(p.Name).Ring()
+		within := func(ids []string) []string {
+			return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !ring.Has(id) })
+		}
+		own := changes{update: within(x.update), remove: within(x.remove), weight: x.weight}
+		if len(own.update)+len(own.remove) == 0 {
+			continue
+		}
+		if delta, err := own.delta(ring); err == nil { // the cluster's ring has accepted the same changes
+			moved[p.Name] = delta.Moved
+		}
+	}
+	return moved
 }
 
 // changes holds the changes of a plan. They are applied to a copy of the ring rather than with
@@ -151,6 +169,15 @@ func planned(q url.Values) (x changes, err error) {
 		return x, fmt.Errorf("%d changes exceed the limit of %d per plan", n, plannedMax)
 	}
 	return x, nil
+}
+
+// delta returns the effect of x on a ring.
+func (x changes) delta(before *hashring.Snapshot) (*hashring.Delta, error) {
+	after := before.Ring()
+	if err := after.Update(x.play); err != nil {
+		return nil, err
+	}
+	return hashring.Diff(before, after.Snapshot())
 }
 
 func (x changes) play(tx *hashring.Tx) error {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -86,7 +87,7 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 // the survey, because a drained host is not announced. A replica without kinds can count rows, but not list them.
 func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string, canList bool) {
 	self := h.cluster.ID()
-	o := newOverview(h.surveyor.latest(ctx), h.cluster.Members(), self, h.cluster.Entities())
+	o := newOverview(h.surveyor.latest(ctx), h.cluster.Members(), membership.MemberEntities{Node: self, Kinds: h.cluster.Entities()})
 	for _, host := range o.hosts[kind] {
 		if id == "" || host.node == self {
 			id = host.node

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -141,7 +142,7 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 	}
 }
 
-// Calls by key keep the server busy at all times. They must neither delay the stop, nor fail before the node has left.
+// Calls and casts by key keep the server busy at all times. They must neither delay the stop, nor fail before the node has left.
 func TestCallsByKeyContinueWhileAPoolFinishesItsWork(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var finished atomic.Int32
@@ -158,6 +159,7 @@ func TestCallsByKeyContinueWhileAPoolFinishesItsWork(t *testing.T) {
 			calls.Go(func() {
 				w.pass(time.Duration(i) * 10 * time.Millisecond)
 				call := membership.KeyCall{Key: strconv.Itoa(i), Server: "p", Event: "work", Value: 200 * time.Millisecond}
+				_ = genserver.Cast(w.Context(), a.node.Kernel(), "p@"+a.node.Owner(call.Key), "work", call.Value)
 				if _, err := membership.CallKey[bool](w.Context(), a.node, call); err != nil {
 					w.Errorf("call %d: %v", i, err)
 				}
@@ -167,13 +169,13 @@ func TestCallsByKeyContinueWhileAPoolFinishesItsWork(t *testing.T) {
 
 		began := time.Now()
 		b.signal()
-		if err, took := b.wait(), time.Since(began); err != nil || took > 2500*time.Millisecond {
+		if err, took := b.wait(), time.Since(began); err != nil || took > 2800*time.Millisecond {
 			w.Errorf("Run = %v after %v, want nil once the cast has finished", err, took)
 		}
 	})
 }
 
-// The node has no pool, so it leaves before its server has handled anything.
+// The node has not used a pool yet, so it leaves before its server has handled anything.
 func TestHandlersRouteAfterTheNodeHasLeft(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var finished atomic.Int32
@@ -210,6 +212,133 @@ func TestHandlersRouteAfterTheNodeHasLeft(t *testing.T) {
 		}
 		if len(a.node.Members()) != 1 || !errors.Is(b.node.CheckRouting(), membership.ErrOut) {
 			w.Errorf("the members are %v, and CheckRouting = %v", a.node.Members(), b.node.CheckRouting())
+		}
+	})
+}
+
+// forwarder configures the server "q", whose handler passes each cast to forward after 100 ms, and no kinds.
+func forwarder(forward func(ctx context.Context, n int) error) func(*service.Config) {
+	serve := func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "forward", func(ctx context.Context, _ genserver.From, n int) (bool, error) {
+			time.Sleep(100 * time.Millisecond)
+			return true, forward(ctx, n)
+		})
+		return nil
+	}
+	return func(c *service.Config) {
+		c.Kinds, c.ShutdownDelay = nil, -1
+		c.Servers = map[string]func(context.Context, *genserver.Server) error{"q": serve}
+	}
+}
+
+func queueCasts(t *testing.T, node *membership.Cluster, n int) {
+	for i := range n {
+		if err := genserver.Cast(t.Context(), node.Kernel(), "q", "forward", i); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLeavingSenderFollowsTheRolloutOfAPool(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var finished atomic.Int32
+		var sender *instance
+		w.start("a", func(c *service.Config) { c.Kinds = nil })
+		old := w.start("old", asyncWorker(true, &finished, io.Discard), func(c *service.Config) { c.Node.Join = []string{"a:7022"} })
+		sender = w.start("sender", forwarder(func(ctx context.Context, _ int) error {
+			return sender.node.Pool("p").Cast(ctx, membership.KeyCall{Server: "p", Event: "work", Value: time.Millisecond})
+		}), func(c *service.Config) { c.Leave = true })
+		w.pass(10 * time.Second)
+		queueCasts(w.T, sender.node, 80)
+		w.pass(time.Second)
+
+		sender.signal()
+		w.pass(time.Second)
+		w.start("new", asyncWorker(true, &finished, io.Discard))
+		w.pass(time.Second)
+		old.signal()
+		err := errors.Join(old.wait(), sender.wait())
+		if w.pass(time.Second); err != nil || finished.Load() != 80 {
+			w.Errorf("Run = %v, with %d of 80 casts", err, finished.Load())
+		}
+	})
+}
+
+func TestRunLogsTheWorkOfAServerThatItDoesNotStop(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var log strings.Builder
+		a := w.start("a", asyncWorker(true, new(atomic.Int32), &log))
+		var other service.Config
+		forwarder(func(context.Context, int) error { return nil })(&other)
+		server, err := genserver.Start(a.node.Kernel(), "q", other.Servers["q"])
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer server.Stop(w.Context())
+		queueCasts(w.T, a.node, 300)
+		w.pass(50 * time.Millisecond)
+
+		a.signal()
+		if err := a.wait(); err != nil || !regexp.MustCompile(`server=q count=(99|100)\n`).MatchString(log.String()) {
+			w.Errorf("Run = %v, and the log lacks the last third of the casts:\n%s", err, &log)
+		}
+	})
+}
+
+// The node's own server has stopped, so its request waits for the next member.
+func TestLastMemberSendsToItsReplacementFromOnStop(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var finished atomic.Int32
+		var a *instance
+		var flushErr error
+		a = w.start("a", asyncWorker(true, &finished, io.Discard), func(c *service.Config) {
+			c.Servers["batch"] = func(_ context.Context, s *genserver.Server) error {
+				s.OnStop(func(error) {
+					w.pass(time.Millisecond)
+					flushErr = a.node.Pool("p").Cast(context.Background(), membership.KeyCall{Server: "p", Event: "work", Value: time.Millisecond})
+				})
+				return nil
+			}
+		})
+		w.pass(10 * time.Second)
+
+		a.signal()
+		w.pass(2 * time.Second)
+		w.start("b", asyncWorker(true, &finished, io.Discard))
+		err := errors.Join(a.wait(), flushErr)
+		if w.pass(time.Second); err != nil || finished.Load() != 1 {
+			w.Errorf("%d casts have arrived: %v", finished.Load(), err)
+		}
+	})
+}
+
+// In a sparse mesh, the handlers need new links after the replica has left.
+func TestReplicaCallsEntitiesAfterItHasLeft(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		var finished atomic.Int32
+		var leaving *replica
+		sparse := func(c *service.Config) { c.Node.MeshLimit = 2 }
+		for range 13 {
+			f.launch(sparse)
+		}
+		leaving = f.launch(func(c *service.Config) {
+			kinds := c.Kinds
+			forwarder(func(ctx context.Context, n int) error {
+				_, err := add("x").Call(ctx, leaving.Node(), strconv.Itoa(n), 1)
+				if err == nil {
+					finished.Add(1)
+				}
+				return err
+			})(c)
+			c.Kinds = kinds
+			sparse(c)
+		})
+		f.pass(90 * time.Second)
+
+		queueCasts(f.T, leaving.Node(), 60)
+		f.stop(leaving)
+		if finished.Load() != 60 {
+			f.Errorf("%d of 60 calls have succeeded", finished.Load())
 		}
 	})
 }

@@ -20,9 +20,9 @@ type pendingServer struct {
 }
 
 // attachNode runs before the node takes traffic.
-func (s *service) attachNode(n prestart.Node) {
-	s.steps = n
-	s.registerServers(n.Kernel)
+func (s *service) attachNode(k *transport.Kernel, steps prestart.Shutdown) {
+	s.steps = steps
+	s.registerServers(k)
 }
 
 // registerServers creates the mailboxes of Config.Servers. Other members have queued casts during a

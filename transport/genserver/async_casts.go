@@ -2,6 +2,7 @@ package genserver
 
 import (
 	"container/list"
+	"context"
 	"time"
 )
 
@@ -9,18 +10,11 @@ import (
 // its function may run until the server ends, so a graceful stop waits for each only for a limited time.
 // The endpoint's lock guards the fields.
 type asyncCasts struct {
-	running list.List     // of the times when they began, oldest first
-	limit   time.Duration // replaces the call timeout, unless it is zero
-	timer   *time.Timer   // wakes a draining server when the limit has passed; may be nil
-}
+	running list.List   // of the times when they began, oldest first
+	timer   *time.Timer // wakes a draining server when their time has passed; may be nil
 
-// remaining returns the time until every running function is older than limit. It is not positive
-// if there is none to wait for. a may be nil.
-func (a *asyncCasts) remaining(limit time.Duration) time.Duration {
-	if a.len() == 0 {
-		return 0
-	}
-	return limit - time.Since(a.running.Back().Value.(time.Time))
+	// A draining server has waited only for them between these times. The second may lie in the future.
+	waitBegan, waitEnds time.Time
 }
 
 // len returns the number of running functions. a may be nil.
@@ -31,15 +25,33 @@ func (a *asyncCasts) len() int {
 	return a.running.Len()
 }
 
+// remaining returns the time until the functions that had begun by mark are older than limit. It is not
+// positive if there is none to wait for. a may be nil.
+func (a *asyncCasts) remaining(mark time.Time, limit time.Duration) time.Duration {
+	if a == nil {
+		return 0
+	}
+	for e := a.running.Back(); e != nil; e = e.Prev() {
+		if began := e.Value.(time.Time); !began.After(mark) {
+			return limit - time.Since(began)
+		}
+	}
+	return 0
+}
+
 // beginAsyncCast records that the Async function of f's cast begins. It returns nil for a call, which is
 // tracked until its reply, and for a timer message, which no sender relies on.
 func (f From) beginAsyncCast() *list.Element {
 	if f.call != nil || f.to == nil || f.timer {
 		return nil
 	}
-	f.to.ep.mu.Lock()
-	defer f.to.ep.mu.Unlock()
-	return f.to.asyncsLocked().running.PushBack(time.Now())
+	s := f.to
+	s.ep.mu.Lock()
+	defer s.ep.mu.Unlock()
+	if s.asyncs == nil {
+		s.asyncs = new(asyncCasts)
+	}
+	return s.asyncs.running.PushBack(time.Now())
 }
 
 // endAsyncCast undoes beginAsyncCast, whose result it takes.
@@ -51,7 +63,6 @@ func (f From) endAsyncCast(function *list.Element) {
 	var wake chan<- struct{}
 	ep.mu.Lock()
 	s.asyncs.running.Remove(function)
-	ep.finishedCasts++
 	if ep.draining {
 		wake = ep.box.interrupt()
 	}
@@ -59,40 +70,72 @@ func (f From) endAsyncCast(function *list.Element) {
 	rouse(wake)
 }
 
-// asyncsLocked returns s.asyncs, which most servers never need.
-func (s *Server) asyncsLocked() *asyncCasts {
-	if s.asyncs == nil {
-		s.asyncs = new(asyncCasts)
-	}
-	return s.asyncs
-}
-
 // asyncWaitLocked returns the time for which a graceful stop would still wait for Async functions.
 func (s *Server) asyncWaitLocked() time.Duration {
-	if s.asyncs != nil && s.asyncs.limit > 0 {
-		return s.asyncs.remaining(s.asyncs.limit)
-	}
-	return s.asyncs.remaining(s.ep.deadlines.timeout())
+	return s.asyncs.remaining(time.Now(), s.ep.deadlines.timeout())
 }
 
-// awaitsAsyncsLocked reports whether a draining server must wait for Async functions. If so, it makes
-// sure that the server wakes up when their time has passed.
+// awaitsAsyncsLocked reports whether a server that has drained otherwise must wait for Async functions. If
+// so, it makes sure that the server wakes up when their time has passed.
 func (s *Server) awaitsAsyncsLocked() bool {
-	wait := s.asyncWaitLocked()
-	if wait <= 0 {
+	a := s.asyncs
+	if a == nil {
 		return false
 	}
-	stopTimer(&s.asyncs.timer)
-	s.asyncs.timer = time.AfterFunc(wait, func() { s.change(func(*endpoint) {}) })
+	now, wait := time.Now(), max(s.asyncWaitLocked(), 0)
+	if a.waitBegan.IsZero() {
+		a.waitBegan = now
+	}
+	a.waitEnds = now.Add(wait)
+
+	stopTimer(&a.timer)
+	if wait > 0 {
+		a.timer = time.AfterFunc(wait, func() { s.change(func(*endpoint) {}) })
+	}
+	return wait > 0
+}
+
+// asyncDelay returns the time by which Async functions delay the stop of s.
+func (s *Server) asyncDelay() time.Duration {
+	s.ep.mu.Lock()
+	defer s.ep.mu.Unlock()
+	if s.asyncs == nil {
+		return 0
+	}
+	return s.asyncs.waitEnds.Sub(s.asyncs.waitBegan)
+}
+
+// reporterKey is the context key of the server to which an Async function may report during a stop.
+type reporterKey struct{}
+
+// detachAsync is [Detach] for the Async function of f's message.
+func (f From) detachAsync(ctx context.Context) context.Context {
+	detached := Detach(ctx)
+	if own, ok := detached.(*scoped); ok && detached != ctx && !f.timer && !f.report {
+		own.reportsTo = f.to
+	}
+	return detached
+}
+
+// acceptReportAndUnlock is called for a local message to a draining server. It queues one from an Async
+// function of that server, which has no other way to update the server's state, and reports whether it did.
+// Only then does it unlock ep. The functions that a report starts may not report, so that a loop ends.
+func (ep *endpoint) acceptReportAndUnlock(reporter *Server, lane int, it item) bool {
+	if reporter == nil || reporter != ep.inc {
+		return false
+	}
+	it.report = true
+	wake := ep.box.put(lane, it)
+	if it.req != nil && it.req.kind == ofCall {
+		ep.open(it.req)
+	}
+	ep.mu.Unlock()
+	rouse(wake)
 	return true
 }
 
-// SetAsyncLimit changes the time for which a graceful stop of the current incarnation waits for the
-// Async function of a cast. Package membership calls it, through the kernel's registry.
-func (ep *endpoint) SetAsyncLimit(limit time.Duration) {
-	ep.mu.Lock()
-	defer ep.mu.Unlock()
-	if ep.inc != nil {
-		ep.inc.asyncsLocked().limit = limit
-	}
+// reporterOf returns the server whose Async function has the context ctx, or nil.
+func reporterOf(ctx context.Context) *Server {
+	s, _ := ctx.Value(reporterKey{}).(*Server)
+	return s
 }

@@ -192,3 +192,55 @@ func TestStopWaitsForAReplyThatIsBeingEncoded(t *testing.T) {
 		want(p.t, err, nil)
 	})
 }
+
+// The function runs until its server ends, and the server then needs a second to save its state.
+func TestAsyncCastLeavesASupervisedServerTimeToCleanUp(t *testing.T) {
+	withJournal(t, func(p *place, _ *journal) {
+		var saved atomic.Bool
+		init := func(ctx context.Context, s *genserver.Server) error {
+			s.OnStop(func(error) {
+				elapse(time.Second)
+				saved.Store(true)
+			})
+			return slowWorker(new(atomic.Int32))(ctx, s)
+		}
+		supervisor := p.start("supervisor", genserver.Supervise(genserver.Group{Children: []genserver.Child{{Name: "worker", Init: init}}}))
+		want(p.t, cast(p, "worker", "sleep", 2*time.Second), nil)
+		want(p.t, cast(p, "worker", "async", time.Hour), nil)
+		settle()
+
+		want(p.t, supervisor.Stop(context.Background()), nil)
+		if !saved.Load() {
+			p.t.Error("the supervisor has not waited for OnStop")
+		}
+	})
+}
+
+// Each report starts the next function, so the loop must end although the first report is accepted.
+func TestAsyncFunctionReportsToItsStoppingServerOnce(t *testing.T) {
+	for _, asCall := range []bool{false, true} {
+		withJournal(t, func(p *place, _ *journal) {
+			rounds := 0
+			server := p.start("poller", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "poll", func(ctx context.Context, from genserver.From, _ int) (bool, error) {
+					rounds++
+					return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+						elapse(time.Second)
+						if asCall {
+							return genserver.Call[bool](ctx, s.Kernel(), "poller", "poll", 0)
+						}
+						return true, genserver.Cast(ctx, s.Kernel(), "poller", "poll", 0)
+					})
+				})
+				return nil
+			})
+			want(p.t, cast(p, "poller", "poll", 0), nil)
+			settle()
+
+			want(p.t, server.Stop(context.Background()), nil)
+			if rounds != 2 {
+				p.t.Errorf("call=%t: got %d rounds, want 2", asCall, rounds)
+			}
+		})
+	}
+}

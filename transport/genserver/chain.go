@@ -51,12 +51,12 @@ func parseHeader(b []byte) (via []string, trace map[string]string, err error) {
 func WithTrace(ctx context.Context, trace map[string]string) context.Context {
 	o := originOf(ctx)
 	o.trace = trace
-	return &scoped{ctx, o}
+	return &scoped{Context: ctx, origin: o}
 }
 
 // Trace returns the trace that ctx carries, or nil if there is none; see [WithTrace].
 // The caller must not modify the map.
-func Trace(ctx context.Context) map[string]string { return traceOf(ctx) }
+func Trace(ctx context.Context) map[string]string { return originOf(ctx).trace }
 
 // Detach returns a context for a goroutine that a handler starts and does not wait for.
 // The context is done when ctx is done, but it does not mark the handler's server as
@@ -78,18 +78,22 @@ func Detach(ctx context.Context) context.Context {
 		o.via = append(more.via[:len(more.via):len(more.via)], o.via...)
 	}
 	o.up = o.up.up.Load()
-	return &scoped{ctx, o}
+	return &scoped{Context: ctx, origin: o}
 }
 
 // A scoped context overrides the origin of its parent.
 type scoped struct {
 	context.Context
-	origin origin
+	origin    origin
+	reportsTo *Server // not nil in the context of an Async function; see reporterKey
 }
 
 func (c *scoped) Value(key any) any {
 	if key == (originKey{}) {
 		return &c.origin
+	}
+	if c.reportsTo != nil && key == (reporterKey{}) {
+		return c.reportsTo
 	}
 	return c.Context.Value(key)
 }

@@ -56,6 +56,7 @@ type Child struct {
 
 	// Shutdown limits the time that the child has to shut down gracefully, which
 	// includes handling its queued messages and running its [Server.OnStop] functions.
+	// It excludes the time for which [Server.Stop] waits only for the [Async] functions of casts.
 	// After that it is killed; killing a supervisor also kills its children. A restart
 	// waits for the previous incarnation to terminate, for at most this long. An Init
 	// that is running when the child must shut down has the same time to return. Use

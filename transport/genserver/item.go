@@ -4,13 +4,14 @@ import "github.com/clusterluck/clusterluck/transport"
 
 // An item is a queued message.
 type item struct {
-	event string
-	value any      // the request; a *payload if it is encoded
-	req   *request // nil for a cast that has only an event and a value
-	from  *source  // nil for a local message
-	size  uint32   // counts against Mailbox.Bytes
-	kind  itemKind
-	timer bool // from SendAfter or Every
+	event  string
+	value  any      // the request; a *payload if it is encoded
+	req    *request // nil for a cast that has only an event and a value
+	from   *source  // nil for a local message
+	size   uint32   // counts against Mailbox.Bytes
+	kind   itemKind
+	timer  bool // from SendAfter or Every
+	report bool // see acceptReportAndUnlock
 }
 
 // isCast reports whether it is a cast from a sender.

@@ -94,8 +94,7 @@ func (s *Server) account() {
 	s.ep.stats.Handled += s.handled
 	s.ep.stats.Failed += s.failed
 	s.ep.stats.Expired += s.expired
-	s.ep.finishedCasts += s.casts
-	s.handled, s.failed, s.expired, s.casts = 0, 0, 0, 0
+	s.handled, s.failed, s.expired = 0, 0, 0
 }
 
 // accountCalls records which calls were deferred, and which have ended. ep is locked.
@@ -164,7 +163,7 @@ func (s *Server) handle(it *item) {
 	s.handled++
 	from := &s.sender
 	*from = s.self
-	from.timer = it.timer
+	from.timer, from.report = it.timer, it.report
 	ctx := s.root
 	if r != nil {
 		r.root, ctx = s.root, r
@@ -214,9 +213,6 @@ func (s *Server) conclude(it *item, value any, err error) {
 	r := it.req
 	switch {
 	case r == nil || r.kind != ofCall:
-		if !it.timer {
-			s.casts++
-		}
 		if err != nil && err != Later {
 			s.failed++
 			s.logFailedCast(it.event, s.sender.node, err)

@@ -39,16 +39,6 @@ func (c *openCalls) addDeferred(r *request) {
 // numDeferred returns the number of deferred calls.
 func (c *openCalls) numDeferred() int { return len(c.deferred) }
 
-// defersAny reports whether one of the given calls is deferred.
-func (c *openCalls) defersAny(calls map[*request]bool) bool {
-	for r := range c.deferred {
-		if calls[r] {
-			return true
-		}
-	}
-	return false
-}
-
 // remove drops a call that has ended.
 func (c *openCalls) remove(r *request) {
 	delete(c.deferred, r)

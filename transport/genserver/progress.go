@@ -1,52 +1,44 @@
 package genserver
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // This file tells package membership whether a server has finished the work that it has accepted. That
 // package calls the methods through the kernel's registry, between the drain of its pools and their stop.
 
-// Progress returns a function that reports whether the server has unfinished work, and how many casts
-// it has finished. The work consists of all casts, and of the calls that are open now. It omits later
-// calls, because callers that ignore pools may keep a server busy until it stops.
-//
-// The Async function of a cast counts until asyncLimit after it began.
-func (ep *endpoint) Progress(asyncLimit time.Duration) func() (busy bool, casts uint64) {
-	calls := make(map[*request]bool)
+// Arrivals returns the number of casts that the server has received from its own node, and the number of
+// requests that have come from anywhere but a handler on that node.
+func (ep *endpoint) Arrivals() (localCasts, fromOutside uint64) {
 	ep.mu.Lock()
-	for r := range ep.calls.all {
-		calls[r] = true
-	}
-	ep.mu.Unlock()
-
-	return func() (bool, uint64) {
-		ep.mu.Lock()
-		defer ep.mu.Unlock()
-		return ep.hasWorkLocked(calls, asyncLimit), ep.finishedCasts
-	}
+	defer ep.mu.Unlock()
+	return ep.localCasts, ep.fromOutside
 }
 
-// hasWorkLocked reports whether a cast or one of the given calls is unfinished.
-func (ep *endpoint) hasWorkLocked(calls map[*request]bool, asyncLimit time.Duration) bool {
-	if ep.inc != nil && ep.inc.asyncs.remaining(asyncLimit) > 0 {
-		return true
-	}
-	if ep.calls.defersAny(calls) {
-		return true
-	}
-	if ep.box.isPaused() && ep.box.isAsleep() {
-		return false // only its program, or Stop, makes it continue
-	}
+// Progress returns a function that reports whether the work that the server has accepted by now is unfinished.
+// It omits later requests, because senders that ignore pools may keep a server busy until it stops. The Async
+// function of a cast counts until asyncLimit after it began. The function must be polled.
+func (ep *endpoint) Progress(asyncLimit time.Duration) (busy func() bool) {
+	p := &progress{ep: ep, asyncLimit: asyncLimit}
+	return p.isBusy
+}
 
-	// A blocked connection does not show whether its backlog holds casts.
-	if ep.box.hasBlocked() || ep.box.isResuming() {
-		return true
+// AsyncProgress is like Progress for the Async functions of casts that are running now.
+func (ep *endpoint) AsyncProgress(asyncLimit time.Duration) (busy func() bool) {
+	p := &progress{ep: ep, asyncLimit: asyncLimit, passed: time.Now()}
+	return p.isBusy
+}
+
+// Unfinished returns the number of messages in the mailbox, and of casts whose Async functions are running.
+func (ep *endpoint) Unfinished() int {
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	n, _ := ep.box.waiting()
+	if ep.inc != nil {
+		n += ep.inc.asyncs.len()
 	}
-	for it := range ep.box.items {
-		if it.isCast() || calls[it.req] {
-			return true
-		}
-	}
-	return false
+	return n
 }
 
 // Idle reports whether the server is waiting for a message, and has no unfinished work. The first
@@ -55,4 +47,57 @@ func (ep *endpoint) Idle() bool {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	return ep.over || ep.box.isAsleep() && ep.calls.numDeferred() == 0 && ep.inc.asyncs.len() == 0
+}
+
+// A progress follows a marker through the mailbox, and then the work that has outlived its handler. The
+// endpoint's lock guards it.
+type progress struct {
+	ep         *endpoint
+	asyncLimit time.Duration
+
+	queued bool       // the marker has entered the mailbox
+	passed time.Time  // when the server reached it; zero until then
+	calls  []*request // those that were open then
+}
+
+func (p *progress) isBusy() bool {
+	ep := p.ep
+	var wake chan<- struct{}
+	defer func() { rouse(wake) }()
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+
+	switch {
+	case ep.over:
+		return false
+	case !p.passed.IsZero():
+	case ep.box.isAsleep(): // it is idle, or waits for its program to resume it
+		p.passLocked()
+	case p.queued:
+		return true
+	case ep.box.hasBlocked() || ep.box.isResuming(): // accepted casts may have yet to enter the mailbox
+		return true
+	default:
+		p.queued = true
+		wake = ep.box.putMarker(p.pass)
+		return true
+	}
+
+	p.calls = slices.DeleteFunc(p.calls, func(r *request) bool { return !r.isOpen() })
+	return len(p.calls) > 0 || ep.inc != nil && ep.inc.asyncs.remaining(p.passed, p.asyncLimit) > 0
+}
+
+// pass is the marker.
+func (p *progress) pass() {
+	p.ep.mu.Lock()
+	defer p.ep.mu.Unlock()
+	p.ep.box.removeMarker()
+	if p.passed.IsZero() {
+		p.passLocked()
+	}
+}
+
+func (p *progress) passLocked() {
+	p.passed = time.Now()
+	p.calls = slices.Collect(p.ep.calls.all)
 }

@@ -43,8 +43,11 @@ func (f From) answer(rep any, err error) error {
 // Async works for casts too. [Server.Stop] waits for fn as it does for a call without a
 // deadline: until the kernel's call timeout after fn began. It then cancels the context of
 // fn, and logs that. It does not wait if the message is from [Server.SendAfter] or [Server.Every].
+//
+// To update the server's state, fn can send it a request with its own context. A server that
+// is stopping accepts that, unless fn was itself started by such a request during the stop.
 func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context) (Rep, error)) (Rep, error) {
-	ctx = Detach(ctx)
+	ctx = from.detachAsync(ctx)
 	from.cast.beginAsync()
 	event := from.castEvent()
 	function := from.beginAsyncCast()

@@ -306,14 +306,6 @@ func originIn(v any) origin {
 	return origin{}
 }
 
-// traceOf implements [Trace].
-func traceOf(ctx context.Context) map[string]string {
-	if v := ctx.Value(originKey{}); v != nil {
-		return originIn(v).trace
-	}
-	return nil
-}
-
 // origin returns the origin of the requests that r's handler makes.
 func (r *request) origin() origin {
 	o := origin{up: r}

@@ -47,7 +47,6 @@ type Server struct {
 	handled  uint64
 	failed   uint64
 	expired  uint64
-	casts    uint64
 	running  string   // event of the running handler
 	cast     *outcome // of the intercepted cast whose handler runs
 	reply    payload  // reused buffer for the encoded reply

@@ -305,6 +305,14 @@ func (v *supervisor) shutDown(reason error) {
 	v.stage = stopping // from here on, no field of a child changes
 	v.mu.Unlock()
 
+	// The children are about to be stopped, which would otherwise look as if the program had wanted that.
+	failed := !errors.Is(reason, transport.ErrStopped) || v.s.ep.abandoned.Load()
+	for _, c := range v.children {
+		if c.ep != nil && failed {
+			c.ep.abandoned.Store(true)
+		}
+	}
+
 	// A sibling that drains its mailbox must not wait for a child that will not start again.
 	for _, c := range v.children {
 		if c.ep != nil && c.phase != running {

@@ -8,7 +8,7 @@ import (
 )
 
 // MemberStats holds the statistics of one member. See membership.MemberEntities for the fields.
-type MemberStats[S any] struct {
+type MemberStats[S, P any] struct {
 	Node     string
 	Kinds    []S
 	Outdated bool
@@ -16,31 +16,32 @@ type MemberStats[S any] struct {
 
 	StoreHealthUnknown bool
 	Unhosted           []S
+	Pools              P
 }
 
 // A StatsFunc requests the statistics of a connected member.
-type StatsFunc[S any] func(ctx context.Context, id string) (MemberStats[S], error)
+type StatsFunc[S, P any] func(ctx context.Context, id string) (MemberStats[S, P], error)
 
-// Collect returns the statistics of the members that host entities or measure queues, and an error
-// text for each running member that did not reply and each host that is down.
-func Collect[S any](ctx context.Context, p Peers, stats StatsFunc[S]) ([]MemberStats[S], error) {
+// Collect returns the statistics of all members, with an error text for each running member that did not
+// reply and each host that is down.
+func Collect[S, P any](ctx context.Context, p Peers, stats StatsFunc[S, P]) ([]MemberStats[S, P], error) {
 	members, err := p.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2) // a silent member must not use up the time
 	defer cancel()
-	all := make([]MemberStats[S], len(members))
+	all := make([]MemberStats[S, P], len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() { all[i] = collectOne(ctx, p, m, stats) })
 	}
 	wg.Wait()
-	return filter(all, func(s MemberStats[S]) bool { return len(s.Kinds) > 0 || len(s.Unhosted) > 0 || s.Error != "" }), nil
+	return all, nil
 }
 
-func collectOne[S any](ctx context.Context, p Peers, m Member, stats StatsFunc[S]) MemberStats[S] {
-	s := MemberStats[S]{Node: m.ID, Kinds: []S{}} // not nil, which JSON would show as null
+func collectOne[S, P any](ctx context.Context, p Peers, m Member, stats StatsFunc[S, P]) MemberStats[S, P] {
+	s := MemberStats[S, P]{Node: m.ID, Kinds: []S{}} // not nil, which JSON would show as null
 	if m.Status != Running {
 		if m.Status == Down && len(announced(m)) > 0 {
 			s.Error = "it is down"

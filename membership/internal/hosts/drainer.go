@@ -32,6 +32,20 @@ type Node struct {
 	Out func() bool
 	// Updated returns a channel that is closed when the result of Out may have changed.
 	Updated func() <-chan struct{}
+	// Pools gives access to the node's pools.
+	Pools Pools
+}
+
+// Pools holds the functions through which a [Drainer] treats the pools of a node like its kinds.
+type Pools struct {
+	// Served returns the pools that a drain would take the node out of.
+	Served func() []string
+	// Offered returns those among them in which it takes requests now. A departure suspends that.
+	Offered func() []string
+	// Drain takes the node out of its pools until Resume, and waits for their work.
+	Drain func(context.Context) error
+	// Resume undoes Drain.
+	Resume func() error
 }
 
 // A DrainRequest asks for an operator's drain. Older nodes ignore its field.
@@ -70,8 +84,8 @@ func NewDrainer(n Node) *Drainer {
 	return &Drainer{node: n, holds: make(map[uint64]func()), held: make(map[*Host]bool)}
 }
 
-// Drain drains all hosts until [Drainer.Resume]. It drains none if states are at risk, or if a
-// kind would be left without a host and q does not allow that.
+// Drain drains all pools and hosts until [Drainer.Resume]. It drains none if states are at risk, or if
+// a kind or a pool would be left without a member and q does not allow that.
 func (d *Drainer) Drain(ctx context.Context, q DrainRequest) error {
 	if d.node.Out() {
 		return nil // it holds nothing
@@ -87,8 +101,17 @@ func (d *Drainer) Drain(ctx context.Context, q DrainRequest) error {
 	d.mu.Lock()
 	clear(d.held) // this drain outlasts the holds
 	d.mu.Unlock()
-	d.node.Log.Info("draining the entity hosts for an operator")
-	if err := drainAll(ctx, d.node.Hosts()); err != nil {
+
+	// The pools come first, because their handlers may call entities.
+	if len(d.node.Pools.Served()) > 0 {
+		d.node.Log.Info("draining the pools for an operator")
+	}
+	poolErr := d.node.Pools.Drain(ctx)
+	hosts := d.node.Hosts()
+	if len(hosts) > 0 {
+		d.node.Log.Info("draining the entity hosts for an operator")
+	}
+	if err := errors.Join(poolErr, drainAll(ctx, hosts)); err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
 	return nil
@@ -98,9 +121,9 @@ func (d *Drainer) Drain(ctx context.Context, q DrainRequest) error {
 func (d *Drainer) admit(ctx context.Context, q DrainRequest) error {
 	d.deciding.Add(1)
 	defer d.deciding.Add(-1)
-	err := d.awaitOffers(ctx, d.servedKinds())
+	err := d.awaitOffers(ctx, groupsOf(d.servedKinds(), d.node.Pools.Served()))
 	if errors.Is(err, ErrLastHost) && q.AllowLastHost {
-		d.node.Log.Warn("draining the last host of a kind: its calls will fail until a host resumes or starts", "err", err)
+		d.node.Log.Warn("draining the last host of a kind or a pool: its calls will fail until a host resumes or starts", "err", err)
 		err = nil
 	}
 	if err == nil {
@@ -129,8 +152,11 @@ func (d *Drainer) Resume(ctx context.Context) error {
 	if len(d.holds) > 0 {
 		return fmt.Errorf("membership: resume: %w", effect.ErrLeaving)
 	}
-	d.node.Log.Info("resuming the entity hosts for an operator")
-	if err := resumeAll(ctx, d.node.Hosts()); err != nil {
+	hosts := d.node.Hosts()
+	if len(hosts) > 0 {
+		d.node.Log.Info("resuming the entity hosts for an operator")
+	}
+	if err := errors.Join(resumeAll(ctx, hosts), d.node.Pools.Resume()); err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
 	return nil

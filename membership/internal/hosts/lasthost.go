@@ -13,28 +13,56 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// ErrLastHost reports that a drain was refused because it would leave a kind without a host.
+// ErrLastHost reports that a drain was refused because it would leave a kind without a host, or a pool empty.
 var ErrLastHost = genserver.NewError("last-host", "a kind would have no host")
 
-// An Offer is a node's reply to another that wants to drain: the kinds that it keeps hosting.
+// An Offer is a node's reply to another that wants to drain: the kinds and pools that it keeps serving.
 //
 // Gossip is too slow to keep two simultaneous drains from counting on each other. So a node
 // first marks its own offer as tentative, then requests the offers of the others, and drains
-// only if firm offers cover all its kinds. Of any two nodes that do so, at least one sees the
+// only if firm offers cover all of its own. Of any two nodes that do so, at least one sees the
 // other's mark. If both do, the one with the higher ID gives up, and the other waits for that.
 type Offer struct {
 	Kinds     []string `cbor:"kinds"`
 	Tentative bool     `cbor:"tentative,omitempty"` // the node is deciding whether it can drain
+
+	// ListsPools is false for an older release, whose offers omit its pools.
+	Pools      []string `cbor:"pools,omitempty"`
+	ListsPools bool     `cbor:"lists_pools,omitempty"`
+}
+
+// A group is a kind or a pool: a name that some members serve.
+type group struct {
+	name string
+	pool bool
+}
+
+func groupsOf(kinds, pools []string) (groups []group) {
+	for _, name := range slices.Sorted(slices.Values(kinds)) {
+		groups = append(groups, group{name: name})
+	}
+	for _, name := range pools {
+		groups = append(groups, group{name: name, pool: true})
+	}
+	return groups
+}
+
+func (o Offer) covers(g group) bool {
+	if g.pool {
+		return slices.Contains(o.Pools, g.name)
+	}
+	return slices.Contains(o.Kinds, g.name)
 }
 
 // Offer returns the offer of the local node.
 func (d *Drainer) Offer(ctx context.Context) (Offer, error) {
 	// A drain passes from deciding to draining to Summary.Draining, and enters each stage
 	// before it leaves the last. Reading them in that order cannot miss it.
-	offer := Offer{Tentative: d.deciding.Load() > 0}
+	offer := Offer{Tentative: d.deciding.Load() > 0, ListsPools: true}
 	if d.draining.Load() > 0 || d.node.Out() {
-		return Offer{}, nil
+		return Offer{ListsPools: true}, nil
 	}
+	offer.Pools = d.node.Pools.Offered()
 	members, err := d.node.Peers().Members(ctx)
 	self := filter(members, func(m Member) bool { return m.ID == d.node.ID })
 	for _, h := range d.node.Hosts() {
@@ -46,21 +74,21 @@ func (d *Drainer) Offer(ctx context.Context) (Offer, error) {
 	return offer, err
 }
 
-// awaitOffers returns nil once other members have made firm offers for all kinds. The local
+// awaitOffers returns nil once other members have made firm offers for all groups. The local
 // offer must be tentative meanwhile.
-func (d *Drainer) awaitOffers(ctx context.Context, kinds []string) error {
-	for len(kinds) > 0 {
-		offers, silent, err := gatherOffers(ctx, d.node.Peers(), d.node.ID, kinds)
+func (d *Drainer) awaitOffers(ctx context.Context, groups []group) error {
+	for len(groups) > 0 {
+		offers, silent, err := gatherOffers(ctx, d.node.Peers(), d.node.ID, groups)
 		if err != nil {
 			return err
 		}
-		kinds = uncovered(kinds, offers, firm)
+		groups = uncovered(groups, offers, firm)
 		// A member with a higher ID yields to this node, unless it finds a third host.
-		hopeless := uncovered(kinds, offers, func(id string, _ Offer) bool { return id > d.node.ID })
+		hopeless := uncovered(groups, offers, func(id string, _ Offer) bool { return id > d.node.ID })
 		if len(hopeless) > 0 {
 			return lastHostError(d.node.ID, hopeless, silent)
 		}
-		if len(kinds) > 0 && !awaitRetry(ctx) {
+		if len(groups) > 0 && !awaitRetry(ctx) {
 			return context.Cause(ctx)
 		}
 	}
@@ -68,8 +96,8 @@ func (d *Drainer) awaitOffers(ctx context.Context, kinds []string) error {
 }
 
 // gatherOffers returns the offers of the other running members, and the sorted IDs of those that
-// did not reply. It stops waiting once firm offers cover all kinds.
-func gatherOffers(ctx context.Context, p Peers, self string, kinds []string) (offers map[string]Offer, silent []string, err error) {
+// did not reply. It stops waiting once firm offers cover all groups.
+func gatherOffers(ctx context.Context, p Peers, self string, groups []group) (offers map[string]Offer, silent []string, err error) {
 	members, err := p.Members(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -88,7 +116,7 @@ func gatherOffers(ctx context.Context, p Peers, self string, kinds []string) (of
 			return err
 		}
 		offers[m.ID] = offer
-		if len(uncovered(kinds, offers, firm)) == 0 {
+		if len(uncovered(groups, offers, firm)) == 0 {
 			cancel()
 		}
 		return nil
@@ -97,9 +125,13 @@ func gatherOffers(ctx context.Context, p Peers, self string, kinds []string) (of
 	return offers, silent, context.Cause(ctx)
 }
 
-// offerOf requests the offer of m. For a release without offers, it uses the statistics.
+// offerOf requests the offer of m. For a release without offers, it uses the statistics. One whose
+// offers omit pools cannot be told to drain them, so their announcements suffice.
 func offerOf(ctx context.Context, p Peers, m Member) (Offer, error) {
 	offer, err := call[Offer](ctx, p, m.ID, EventOffer, struct{}{})
+	if !offer.ListsPools {
+		offer.Pools = hostmeta.Pools(m.Meta)
+	}
 	if !errors.Is(err, transport.ErrNoHandler) {
 		return offer, err
 	}
@@ -114,11 +146,11 @@ func offerOf(ctx context.Context, p Peers, m Member) (Offer, error) {
 
 func firm(_ string, o Offer) bool { return !o.Tentative }
 
-// uncovered returns the kinds that are in none of the offers that count.
-func uncovered(kinds []string, offers map[string]Offer, counts func(id string, o Offer) bool) []string {
-	return filter(kinds, func(kind string) bool {
+// uncovered returns the groups that are in none of the offers that count.
+func uncovered(groups []group, offers map[string]Offer, counts func(id string, o Offer) bool) []group {
+	return filter(groups, func(g group) bool {
 		for id, offer := range offers {
-			if counts(id, offer) && slices.Contains(offer.Kinds, kind) {
+			if counts(id, offer) && offer.covers(g) {
 				return false
 			}
 		}
@@ -150,21 +182,28 @@ func CheckOlderHost(ctx context.Context, p Peers, id string) error {
 		}
 	}
 	if len(last) > 0 {
-		return fmt.Errorf("membership: drain: %w", lastHostError(id, last, nil))
+		return fmt.Errorf("membership: drain: %w", lastHostError(id, groupsOf(last, nil), nil))
 	}
 	return nil
 }
 
-func lastHostError(id string, kinds, silent []string) error {
+func lastHostError(id string, groups []group, silent []string) error {
 	var reasons []string
-	for _, kind := range slices.Sorted(slices.Values(kinds)) {
-		reasons = append(reasons, fmt.Sprintf("node %q is the last host of kind %q that is not draining", id, kind))
+	for _, g := range groups {
+		role := "host of kind"
+		if g.pool {
+			role = "member of pool"
+		}
+		reasons = append(reasons, fmt.Sprintf("node %q is the last %s %q that is not draining", id, role, g.name))
 	}
 	switch {
 	case len(silent) == 1:
 		reasons = append(reasons, fmt.Sprintf("node %q did not reply", silent[0]))
 	case len(silent) > 1:
 		reasons = append(reasons, fmt.Sprintf("node %q and %d more did not reply", silent[0], len(silent)-1))
+	}
+	if groups[0].pool { // the kinds come first
+		return fmt.Errorf("a pool would have no member: %s%.0w", strings.Join(reasons, "; "), ErrLastHost)
 	}
 	return fmt.Errorf("%w: %s", ErrLastHost, strings.Join(reasons, "; "))
 }

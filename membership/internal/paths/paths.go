@@ -39,6 +39,7 @@ type Change struct {
 	Node  string
 	State State
 	Via   string // the relay, if State is Relayed
+	Addr  string // the member's address, if State is Unreachable
 	Why   string // the last error, if State is Unreachable
 }
 
@@ -132,7 +133,6 @@ func (t *Tracker) LinkUp(e transport.Event) {
 	if e.Peer.Via == "" {
 		if p := t.byID[e.Node]; p != nil && (p.via != "" || p.reported) {
 			t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Direct})
-			t.cfg.Log.Info("member is connected directly again", "member", e.Node)
 		}
 		delete(t.byID, e.Node)
 		return
@@ -140,7 +140,6 @@ func (t *Tracker) LinkUp(e transport.Event) {
 	p := t.pathToLocked(e.Node)
 	if p.via != e.Peer.Via {
 		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Relayed, Via: e.Peer.Via})
-		t.cfg.Log.Warn("member is connected through a relay; check the network between the two nodes", "member", e.Node, "via", e.Peer.Via)
 	}
 	*p = path{via: e.Peer.Via}
 }
@@ -161,8 +160,7 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		t.redialWhileFailing(e.Node, e.Time, wait)
 	case !p.reported && r.Status == liveness.Alive && e.Time.Sub(p.failing) >= wait:
 		p.via, p.reported = "", true
-		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Unreachable, Why: e.Err.Error()})
-		t.cfg.Log.Warn("member is alive, but this node cannot connect to it", "member", e.Node, "addr", e.Addr, "err", e.Err)
+		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Unreachable, Addr: e.Addr, Why: e.Err.Error()})
 	}
 	if errors.Is(e.Err, transport.ErrRefused) {
 		p.closed++

@@ -33,6 +33,7 @@ type Ledger struct {
 	mu        sync.Mutex
 	pools     map[string]bool
 	suspended time.Time
+	drained   bool
 	closed    bool
 	grants    map[[2]string]*Grant // by pool and sender
 	sweeper   Sweeper
@@ -66,6 +67,13 @@ func (l *Ledger) Registered() []string {
 	return slices.Sorted(maps.Keys(l.pools))
 }
 
+// SetDrained stops or resumes the grants for all pools, for an operator.
+func (l *Ledger) SetDrained(drained bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drained = drained
+}
+
 // Close stops the grants for all pools permanently.
 func (l *Ledger) Close() {
 	l.mu.Lock()
@@ -73,11 +81,25 @@ func (l *Ledger) Close() {
 	l.closed = true
 }
 
-// Withdrawn reports whether the member must announce none of its pools.
+// Withdrawn reports whether SetDrained or Close is in effect, so that the member must announce no pool.
 func (l *Ledger) Withdrawn() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.closed
+	return l.drained || l.closed
+}
+
+// Offered returns the sorted pools for which the member grants permits.
+func (l *Ledger) Offered(now time.Time) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.refusesLocked(now) {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(l.pools))
+}
+
+func (l *Ledger) refusesLocked(now time.Time) bool {
+	return l.drained || l.closed || now.Before(l.suspended)
 }
 
 // Suspend stops the grants for all pools until the given time, which replaces any earlier one.
@@ -92,7 +114,7 @@ func (l *Ledger) Suspend(until time.Time) {
 func (l *Ledger) Add(now time.Time, g *Grant, gone func(*Grant) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.pools[g.Pool] || l.closed || now.Before(l.suspended) {
+	if !l.pools[g.Pool] || l.refusesLocked(now) {
 		return false
 	}
 	if l.sweeper.Due(len(l.grants)) {

@@ -88,6 +88,9 @@ func TestLedgerRules(t *testing.T) {
 		{"granted again during a revocation", "register add list add settle", 1},
 		{"suspended", "register suspend add", 0},
 		{"the suspension has expired", "register suspend wait add", 1},
+		{"drained by an operator", "register withdraw register add", 0},
+		{"resumed", "register withdraw resume add", 1},
+		{"closed", "register close resume add", 0},
 	}
 	for _, tt := range tests {
 		var l Ledger
@@ -100,6 +103,9 @@ func TestLedgerRules(t *testing.T) {
 			"list":     func() { listed = l.Grants("") },
 			"settle":   func() { l.Settle(listed[0]) },
 			"suspend":  func() { l.Suspend(now.Add(time.Second)) },
+			"withdraw": func() { l.SetDrained(true) },
+			"resume":   func() { l.SetDrained(false) },
+			"close":    l.Close,
 			"wait":     func() { now = now.Add(time.Second) },
 		}
 		for step := range strings.FieldsSeq(tt.steps) {

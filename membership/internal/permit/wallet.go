@@ -48,8 +48,9 @@ type Ticket struct {
 
 func (p *permit) ticket() Ticket { return Ticket{p, p.term, p.ended} }
 
-// LastResort returns a ticket for a request of a node to itself, for which it has granted no permit.
-func LastResort() Ticket { return (&permit{link: Local{}, granted: true}).ticket() }
+// LastResort returns a ticket for a request of a node to itself, for which it has granted no permit. The
+// ticket is never valid.
+func LastResort() Ticket { return new(permit).ticket() }
 
 // Sent ends the use of a permit that [Wallet.Use] began.
 func (t Ticket) Sent() { t.permit.sending.Add(-1) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -40,6 +41,41 @@ func TestHealthyRolloutLogsNoWarning(t *testing.T) {
 		for _, o := range a.runs {
 			if o.warnings.count("\n") > 0 || o.missing() > 0 {
 				o.errorf("it lost %d casts, and logged %q", o.missing(), o.warnings.text.String())
+			}
+		}
+	})
+}
+
+// The events include a conflict, a relay and a change of metadata.
+func TestEachEventIsLoggedOnce(t *testing.T) {
+	var own, separate lockedText
+	debug := &slog.HandlerOptions{Level: slog.LevelDebug}
+	config := clustertest.Config{Node: func(c *membership.Config) {
+		if c.ID == "n1" {
+			c.Logger = slog.New(slog.NewTextHandler(&own, debug))
+		}
+	}}
+	bubble(t, config, 3, func(w *world) {
+		n1 := w.Node("n1")
+		go service.LogEvents(w.Context(), n1, slog.New(slog.NewTextHandler(&separate, debug)))
+		w.Partition("n1")
+		elapse(time.Minute)
+		for i, id := range []string{"n1", "n2"} {
+			w.ok("update", w.Node(id).Update(w.Context(), membership.Node{ID: "n3", Weight: 5 + i}))
+		}
+		w.Heal()
+		w.WaitAgree()
+		w.ok("register", w.Node("n2").Pool(worker).Register(w.Context()))
+		w.Network().Cut("n1", "n2")
+		elapse(time.Minute)
+		n1.ReportDiscarded("cart", 2, "a test")
+
+		for _, kind := range []membership.EventKind{
+			membership.Entered, membership.Down, membership.Conflict, membership.Reweighted, membership.Changed, membership.Relayed, membership.Discarded,
+		} {
+			want, line := len(events(n1, kind)), "event="+string(kind)
+			if want == 0 || own.count(line) != want || separate.count(line) != want {
+				w.Errorf("%d events of the kind %s have %d lines in the node's log, and %d in the other", want, kind, own.count(line), separate.count(line))
 			}
 		}
 	})

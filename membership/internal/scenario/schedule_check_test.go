@@ -211,6 +211,9 @@ func (s *schedule) checkLinks(o *observer) {
 			o.errorf("a link is still relayed: %+v", p)
 		}
 	}
+	if health := o.PoolHealth(); len(health.DeadServers)+len(health.CrashedServers) > 0 {
+		o.errorf("no server has crashed, but its health is %+v", health)
+	}
 	if list := o.Unreachable(); len(list) > 0 {
 		o.errorf("%v are unreachable", list)
 	}

@@ -141,6 +141,9 @@ func (s *staff) stopUnderLoad(senders []sender, leaving []*process) {
 	}
 
 	elapse(lead)
+	if s.operator {
+		s.drain(leaving...)
+	}
 	s.dismiss(leaving...)
 	if s.emptiesPools() {
 		s.hire()

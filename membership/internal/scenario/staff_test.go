@@ -130,6 +130,36 @@ func (s *staff) runByHand(p *process, config membership.Config, inits map[string
 	}
 }
 
+// drain drains processes at the same time, as an operator. It may undo and repeat that.
+func (s *staff) drain(processes ...*process) {
+	var drains sync.WaitGroup
+	defer drains.Wait()
+	for _, p := range processes {
+		steps := []func(membership.Operator, context.Context) error{membership.Operator.Drain}
+		if pause := pick(s.dice, 0, 0, 100*time.Millisecond); pause > 0 {
+			wait := func(membership.Operator, context.Context) error {
+				elapse(pause)
+				return nil
+			}
+			steps = append(steps, membership.Operator.Resume, wait, membership.Operator.Drain)
+		}
+
+		drains.Go(func() {
+			node := p.node.Load()
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			for _, step := range steps {
+				if err := step(membership.Operator{Kernel: node.Kernel(), Node: p.id, AllowLastHost: s.emptiesPools()}, ctx); err != nil {
+					s.Errorf("%s: an operator's command has failed: %v", p.id, err)
+				}
+			}
+			if health := node.PoolHealth(); health.Drain != membership.Drained || node.Pool(firstStage).Ring().Has(p.id) {
+				s.Errorf("%s is not drained: %+v", p.id, health)
+			}
+		})
+	}
+}
+
 // dismiss stops processes at the same time, and checks that none has given up any work.
 func (s *staff) dismiss(processes ...*process) {
 	var stops sync.WaitGroup

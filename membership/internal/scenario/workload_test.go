@@ -31,6 +31,7 @@ type workload struct {
 	supervised bool
 	onward     string // one of onwards
 	stopping   string // how many of the workers stop together
+	operator   bool   // an operator drains them first, and may undo that for a while
 	backlog    time.Duration
 
 	request, reply int // sizes in bytes
@@ -59,14 +60,14 @@ func drawWorkload(dice *rand.Rand) workload {
 		handler: pick(dice, handlers...), supervised: dice.IntN(3) == 0, onward: pick(dice, onwards...),
 		stopping: pick(dice, "one", "half", "the last", "all"),
 		backlog:  pick(dice, 0, time.Second, 3*time.Second, 14*time.Second),
-		request:  size(), reply: size(), buffer: pick(dice, 64<<10, 4<<20),
+		request:  size(), reply: size(), buffer: pick(dice, 64<<10, 4<<20), operator: dice.IntN(4) == 0,
 	}
 
 	// These are the conditions of the guarantee, in docs/reference/shutdown.md. If no member remains, only
 	// a server that is running can take onward requests, and only service.Run waits before it stops any.
 	if w.emptiesPools() {
 		w.backlog = min(w.backlog, 3*time.Second)
-		if w.onward == "a batch of casts in OnStop" && w.usesService() || w.onward == "a cast to its own pool" && !w.usesService() {
+		if w.onward == "a batch of casts in OnStop" && (w.usesService() || w.operator) || w.onward == "a cast to its own pool" && !w.usesService() {
 			w.onward = "a cast"
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A Census holds the entity statistics of all members.
+// A Census holds the entity statistics of all members, and the health of their pools.
 type Census []membership.MemberEntities
 
 // Missing describes the members whose statistics are unknown.
@@ -158,7 +158,7 @@ func (c Census) storedQueues() (queues []membership.EntityStats) {
 	return queues
 }
 
-// Handoffs describes the unfinished handoffs and drains, by kind.
+// Handoffs describes the unfinished handoffs and drains, by kind, and then the unfinished drains of pools.
 func (c Census) Handoffs() (lines []string) {
 	kinds := c.byKind()
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
@@ -171,6 +171,16 @@ func (c Census) Handoffs() (lines []string) {
 		if len(nodes) > 0 {
 			lines = append(lines, fmt.Sprintf("a handoff of kind %s is unfinished on %s", cli.Line(kind), List(nodes)))
 		}
+	}
+
+	var draining []string
+	for _, m := range c {
+		if m.Pools.Drain == membership.Draining {
+			draining = append(draining, m.Node)
+		}
+	}
+	if len(draining) > 0 {
+		lines = append(lines, "a drain of pools is unfinished on "+List(draining))
 	}
 	return lines
 }
@@ -186,9 +196,9 @@ func (c Census) Outdated() (nodes []string) {
 }
 
 // RestartRisks returns the reasons why ending the process of a member now, without a drain of its
-// own, could lose a state or leave a kind without a host.
-func (c Census) RestartRisks(node string) []string {
-	risks, kinds := c.Handoffs(), c.byKind()
+// own, could lose a state, leave a kind without a host, or leave a pool empty.
+func (c Census) RestartRisks(node string, members []membership.Member) []string {
+	risks, kinds := append(c.Handoffs(), c.poolRisks(node, members)...), c.byKind()
 	i := slices.IndexFunc(c, func(m membership.MemberEntities) bool { return m.Node == node })
 	if i < 0 {
 		return risks

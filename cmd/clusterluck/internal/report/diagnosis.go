@@ -19,7 +19,7 @@ type Diagnosis struct {
 
 	Problems []clusterhttp.Problem `json:"problems,omitempty"` // all of them, including notices
 
-	failures, notes []string
+	failures, poolFailures, notes []string
 }
 
 // Diagnose returns the problems of a cluster with the given members.
@@ -38,6 +38,8 @@ func (c Census) Diagnose(members []membership.Member) Diagnosis {
 		case "store-fault":
 			d.StoreFaults = []string{line} // all kinds share it
 			lines = &d.failures
+		case "empty-pool", "dead-server":
+			lines = &d.poolFailures
 		case "parked":
 			d.Parked[p.Kind] = p.Rows
 		case "undeliverable":
@@ -53,7 +55,8 @@ func (c Census) Diagnose(members []membership.Member) Diagnosis {
 }
 
 func lineOf(p clusterhttp.Problem) string {
-	if p.Kind == "" { // it may start with an ID, whereas the others start with the word "Kind"
+	startsWithWord := p.Kind != "" || p.Type == "empty-pool" || strings.HasSuffix(p.Type, "-server")
+	if !startsWithWord { // it may start with an ID
 		return p.Text
 	}
 	return strings.ToLower(p.Text[:1]) + p.Text[1:]
@@ -65,7 +68,7 @@ func (d *Diagnosis) AddOldFormat() {
 		Type: "old-format", Severity: "notice",
 		Text: "the store has the old format; once you will not roll back, run clusterluck entity upgrade-store",
 	}
-	if !slices.ContainsFunc(d.Problems, func(p clusterhttp.Problem) bool { return p.Type == old.Type }) {
+	if !d.Has(old.Type) {
 		d.Problems = append(d.Problems, old)
 		d.notes = append(d.notes, old.Text)
 	}
@@ -89,8 +92,16 @@ func (d Diagnosis) NotesBeside(c Census) []string {
 	return notes
 }
 
-// Failures describes the problems that make the cluster degraded.
+// Failures describes the problems of entities that make the cluster degraded.
 func (d Diagnosis) Failures() []string { return d.failures }
+
+// PoolFailures describes the problems of pools that do so.
+func (d Diagnosis) PoolFailures() []string { return d.poolFailures }
+
+// Has reports whether there is a problem of the given type.
+func (d Diagnosis) Has(problem string) bool {
+	return slices.ContainsFunc(d.Problems, func(p clusterhttp.Problem) bool { return p.Type == problem })
+}
 
 // Notes describes the other problems.
 func (d Diagnosis) Notes() []string { return d.notes }

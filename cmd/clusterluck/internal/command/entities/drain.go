@@ -22,17 +22,18 @@ func NewDrainCommand(e *app.Env) *cobra.Command {
 	format, undo, lastHost := new(cli.Format), false, false
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "move a node's entities to the other hosts, or undo that",
-		Long: `drain hands the entities of every kind on a node to the other hosts. The node stays in the ring,
-and gets no entities until drain --undo, or until it restarts. --timeout defaults to 1m. If it
-passes, the handoff continues, and you can run drain again to wait for it.
+		Short: "take a node out of its pools and move its entities away, or undo that",
+		Long: `drain takes a node out of its pools, without failing a call or losing a cast, and waits for the work
+that it has accepted. It then hands the entities of every kind on the node to the other hosts. The
+node stays in the ring, and gets no more of either until drain --undo, or until it restarts.
+--timeout defaults to 1m. If it passes, the drain continues, and you can run drain again to wait for it.
 
-drain refuses to take the last host of a kind, even if several drains run at once: start another
-host first. --allow-last-host overrides that, unless the host has states in memory. Calls to the
-kind then fail until a host resumes or starts.
+drain refuses to take the last member of a pool or the last host of a kind, even if several drains
+run at once: start another first. --allow-last-host overrides that, unless the host has states in
+memory. Requests to the pool or the kind then fail until a node resumes or starts.
 
-A node of an older release does not support drain: stop it in the way that makes its program
-drain, usually with SIGTERM, and then remove it.`,
+drain exits 1 if the node runs an older release that cannot be told to drain its entities or its
+pools. Stop such a node in the way that makes its program drain, usually with SIGTERM.`,
 		Example: "  clusterluck drain ams-2\n  clusterluck drain ams-2 --undo",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,8 +58,8 @@ drain, usually with SIGTERM, and then remove it.`,
 		ValidArgsFunction: e.CompleteNode,
 	}
 	format.Flag(cmd.Flags(), cli.Table)
-	cmd.Flags().BoolVar(&undo, "undo", false, "let the node host entities again")
-	cmd.Flags().BoolVar(&lastHost, "allow-last-host", false, "proceed even if a kind is left without a host")
+	cmd.Flags().BoolVar(&undo, "undo", false, "let the node serve its pools and host entities again")
+	cmd.Flags().BoolVar(&lastHost, "allow-last-host", false, "proceed even if a pool or a kind is left without a member")
 	settings.Own(cmd.Flags(), "undo")
 	settings.Own(cmd.Flags(), "allow-last-host")
 	return cmd
@@ -66,14 +67,16 @@ drain, usually with SIGTERM, and then remove it.`,
 
 // drain drains or resumes a node, and prints the result. The JSON form is that of entities.
 func drain(ctx context.Context, e *app.Env, o membership.Operator, state membership.State, undo bool, format cli.Format) error {
-	request, result := o.Drain, "is drained, and gets no entities until you run drain --undo or restart it"
+	// A drain lists the pools that it affects, so they are read after it has begun, or before it is undone.
+	var pools []string
+	var err error
 	if undo {
-		request, result = o.Resume, "hosts entities again"
+		if pools, err = drainedPools(ctx, o); err == nil {
+			err = o.Resume(ctx)
+		}
+	} else if err = o.Drain(ctx); err == nil {
+		pools, err = drainedPools(ctx, o)
 	}
-	if state.EntityKinds == 0 {
-		result = "hosts no entities"
-	}
-	err := request(ctx)
 	if errors.Is(err, membership.ErrLastHost) {
 		// This client makes the refusal for an older node, and the message should not differ.
 		reason := strings.TrimPrefix(app.RemoteError(err).Error(), "membership: ")
@@ -90,7 +93,47 @@ func drain(ctx context.Context, e *app.Env, o membership.Operator, state members
 		return err
 	}
 	return format.Answer(e.Stdout, append([]membership.EntityStats{}, kinds...), func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, cli.Safe(state.ID), result)
+		_, err := fmt.Fprintln(w, cli.Safe(state.ID), describeDrain(undo, state.EntityKinds > 0, pools))
 		return err
 	})
+}
+
+// drainedPools returns the pools that a drain keeps a node out of.
+func drainedPools(ctx context.Context, o membership.Operator) ([]string, error) {
+	state, err := o.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	health, err := report.PoolHealthOf(ctx, o, state)
+	return health.Drained, err
+}
+
+// describeDrain returns the result of a drain or of its end, as the predicate of a sentence.
+func describeDrain(undo, entities bool, pools []string) string {
+	var effects []string
+	if len(pools) > 0 {
+		phrase := "the pool " + report.List(pools)
+		if len(pools) > 1 {
+			phrase = "the pools " + report.List(pools)
+		}
+		if undo {
+			effects = append(effects, "serves "+phrase)
+		} else {
+			effects = append(effects, "stays out of "+phrase)
+		}
+	}
+	switch {
+	case entities && undo:
+		effects = append(effects, "hosts entities")
+	case entities:
+		effects = append(effects, "gets no entities")
+	}
+
+	switch {
+	case len(effects) == 0:
+		return "hosts no entities"
+	case undo:
+		return strings.Join(effects, " and ") + " again"
+	}
+	return "is drained, and " + strings.Join(effects, " and ") + " until you run drain --undo or restart it"
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -38,6 +39,13 @@ without running a handler. The row $KIND/* sums up the entities of a kind, witho
 				kinds, err := report.EntitiesOf(ctx, o, state)
 				if err != nil {
 					return err
+				}
+				health, err := report.PoolHealthOf(ctx, o, state)
+				if err != nil {
+					return err
+				}
+				if dead := slices.Concat(health.DeadServers, health.CrashedServers); len(dead) > 0 {
+					e.Note("not listed, because they have crashed and were not restarted: %s", report.List(dead))
 				}
 				servers = append(report.KindServers(state, kinds), servers...)
 				return format.Answer(e.Stdout, servers, func(w io.Writer) error {

@@ -15,10 +15,11 @@ import (
 // The members get half of it.
 const drainTime = 2 * time.Second
 
-// A drainStatus describes the drain of a member's entities.
+// A drainStatus describes the drain of a member's entities and pools.
 type drainStatus struct {
 	Drain   membership.DrainState `json:"drain,omitempty"`
 	Kinds   []string              `json:"drain_kinds,omitempty"`   // the kinds that Drain applies to
+	Pools   []string              `json:"drain_pools,omitempty"`   // the same for pools
 	Unknown bool                  `json:"drain_unknown,omitempty"` // the member is alive, but did not reply
 }
 
@@ -37,13 +38,13 @@ func fetchDrains(ctx context.Context, o membership.Operator, members []membershi
 	silent := make(map[string]bool)
 	for _, m := range census {
 		state, kinds := m.Drain()
-		drains[m.Node] = drainStatus{Drain: state, Kinds: kinds}
+		drains[m.Node] = drainStatus{Drain: state, Kinds: kinds, Pools: m.Pools.Drained}
 		silent[m.Node] = m.Error != ""
 	}
-	hasEntities := slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 }) ||
+	mayDrain := slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds())+len(m.Pools()) > 0 }) ||
 		slices.ContainsFunc(census, func(m membership.MemberEntities) bool { return len(m.Kinds) > 0 })
 	for _, m := range members {
-		if hasEntities && m.Status == membership.StatusAlive && (err != nil || silent[m.ID]) {
+		if mayDrain && m.Status == membership.StatusAlive && (err != nil || silent[m.ID]) {
 			drains[m.ID] = drainStatus{Unknown: true}
 		}
 	}

@@ -29,7 +29,7 @@ func NewMembersCommand(e *app.Env) *cobra.Command {
 		Use:   "members",
 		Short: "list the members with their states, weights, zones and addresses",
 		Long: `members lists the ring's members by ID, including those that are down, as the connected node sees
-them. STATE also shows whether a member's entities are draining or drained. JSON output adds each
+them. STATE also shows whether a member is draining or drained. JSON output adds each
 member's metadata. For key shares and convergence, use status.`,
 		Example: "  clusterluck members\n  clusterluck -H 10.0.0.7:7022 members -o json",
 		Args:    cobra.NoArgs,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -27,6 +28,8 @@ type keyOwners struct {
 	Hash   string   `json:"hash"`   // 16 hex digits, of which the first 11 are the key's position on the ring
 	Point  string   `json:"point"`  // the first point at or after that position, which is the owner's
 	Owners []string `json:"owners"` // the preference list, owner first
+
+	Pools map[string]string `json:"pools,omitempty"` // the owner in each pool
 }
 
 // copiesDefault is the number of owners to print if the ring sets no replication factor.
@@ -41,6 +44,7 @@ func NewOwnersCommand(e *app.Env) *cobra.Command {
 		Long: `owners prints each key's preference list: the owner first, then the nodes that would hold its
 replicas. It fetches the ring once and computes the placement locally.
 
+A pool has its own ring, so POOLS shows the key's owner in each pool, if there are any.
 Entities belong only to the live hosts of their kind, so use --kind to find an entity's host.`,
 		Example: "  clusterluck owners user:42\n  clusterluck owners --kind cart user:42\n  clusterluck owners --file keys.txt -o ndjson",
 		RunE: func(cmd *cobra.Command, keys []string) error {
@@ -149,6 +153,7 @@ type ownersWriter struct {
 	format   cli.Format
 	ring     *hashring.Snapshot
 	points   []hashring.Point
+	pools    map[string]*hashring.Snapshot // empty with --kind
 	members  []membership.Member
 	copies   int
 	kind     string
@@ -165,53 +170,70 @@ func (o *ownersWriter) fetch(ctx context.Context, c *client.Client) error {
 	if v.Out {
 		return cli.Errorf(cli.ExitFailed, "node %s is no longer in the ring: ask a member", cli.Safe(v.ID))
 	}
-	if o.kind != "" {
-		if v.Snapshot, err = ringOf(v, o.kind); err != nil {
-			return err
-		}
+	if o.kind == "" {
+		o.pools, err = poolRings(v)
+	} else {
+		v.Snapshot, err = ringOf(v, o.kind)
 		o.copies = 1
+	}
+	if err != nil {
+		return err
 	}
 	o.ring, o.points, o.members = v.Snapshot, slices.Collect(v.Snapshot.All()), v.Listed
 	o.copies, err = copiesOf(ctx, c.Operator, o.copies)
 	return err
 }
 
-// isHost reports whether m owns keys of a kind of entity.
-func isHost(m membership.Member, kind string) bool {
-	return m.Hosts(kind) && m.Status != membership.StatusDown && m.Status != membership.StatusStopped
-}
-
 // hostsDiffer reports whether the entities of some kind are placed on fewer than all members.
 func hostsDiffer(members []membership.Member) bool {
 	i := slices.IndexFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 })
-	return i >= 0 && slices.ContainsFunc(members, func(m membership.Member) bool {
-		kinds := m.EntityKinds()
-		return !slices.Equal(kinds, members[i].EntityKinds()) || !isHost(m, kinds[0])
-	})
+	if i < 0 {
+		return false
+	}
+	kinds := members[i].EntityKinds()
+	hasOthers := func(m membership.Member) bool { return !slices.Equal(m.EntityKinds(), kinds) }
+	return slices.ContainsFunc(members, hasOthers) || len(report.Kind(members, kinds[0]).Members) < len(members)
 }
 
 // ringOf returns the ring that places the entities of a kind.
 func ringOf(v report.View, kind string) (*hashring.Snapshot, error) {
-	var hosts []hashring.Node
-	for _, m := range v.Listed {
-		if n, ok := v.Snapshot.Get(m.ID); ok && isHost(m, kind) {
-			hosts = append(hosts, n)
-		}
-	}
-	if len(hosts) == 0 {
+	hosts := report.Kind(v.Listed, kind)
+	if len(hosts.Members) == 0 {
 		return nil, cli.Errorf(cli.ExitNotFound, "no live member hosts kind %q: see clusterluck entity kinds", kind)
 	}
-	ring, err := hashring.New(v.Snapshot.Options(), hosts...)
-	if err != nil {
-		return nil, err
+	return v.RingOf(hosts)
+}
+
+// poolRings returns the ring of each pool, by name.
+func poolRings(v report.View) (rings map[string]*hashring.Snapshot, err error) {
+	rings = make(map[string]*hashring.Snapshot)
+	for _, pool := range report.Pools(v.Listed) {
+		if rings[pool.Name], err = v.RingOf(pool); err != nil {
+			return nil, err
+		}
 	}
-	return ring.Snapshot(), nil
+	return rings, nil
+}
+
+// poolOwners returns the owner of a key in each pool, or nil if there are none.
+func (o *ownersWriter) poolOwners(key string) map[string]string {
+	if len(o.pools) == 0 {
+		return nil
+	}
+	owners := make(map[string]string, len(o.pools))
+	for name, ring := range o.pools {
+		owners[name], _ = ring.Owner(key)
+	}
+	return owners
 }
 
 // write prints a batch, which may be empty only if it is the sole batch.
 func (o *ownersWriter) write(keys []string, last bool) error {
 	var b strings.Builder
 	places := place(o.ring, o.points, keys, o.copies, o.balanced)
+	for i, p := range places {
+		places[i].Pools = o.poolOwners(p.Key)
+	}
 	if err := o.format.Answer(&b, places, func(w io.Writer) error { return writeOwners(w, places, o.members) }); err != nil {
 		return err
 	}
@@ -276,6 +298,18 @@ func writeOwners(w io.Writer, places []keyOwners, members []membership.Member) e
 		}
 		grid.Row(cli.Safe(p.Key), p.Hash, p.Point, strings.Join(owners, ", "))
 	}
+	if len(places) > 0 && len(places[0].Pools) > 0 {
+		grid.Column("POOLS", func(row int) string { return poolsCell(places[row].Pools) })
+	}
 	_, err := grid.WriteTo(w)
 	return err
+}
+
+// poolsCell returns a key's owners by pool, as in "images: a, mail: c".
+func poolsCell(owners map[string]string) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(owners)) {
+		parts = append(parts, cli.Line(name)+": "+cli.Safe(owners[name]))
+	}
+	return strings.Join(parts, ", ")
 }

@@ -39,13 +39,14 @@ type memberStatus struct {
 
 // A statusReply is the output of status.
 type statusReply struct {
-	Node    string         `json:"node"` // the connected node
-	Ring    string         `json:"ring"`
-	Alone   bool           `json:"alone"`
-	Why     string         `json:"why,omitempty"` // the reason that it is standalone
-	Agree   bool           `json:"agree"`         // all members that replied have the same ring
-	Behind  []string       `json:"behind"`
-	Members []memberStatus `json:"members"`
+	Node    string              `json:"node"` // the connected node
+	Ring    string              `json:"ring"`
+	Alone   bool                `json:"alone"`
+	Why     string              `json:"why,omitempty"` // the reason that it is standalone
+	Agree   bool                `json:"agree"`         // all members that replied have the same ring
+	Behind  []string            `json:"behind"`
+	Members []memberStatus      `json:"members"`
+	Pools   []report.PoolShares `json:"pools,omitempty"`
 	report.Placement
 
 	report.Diagnosis
@@ -58,10 +59,10 @@ func NewStatusCommand(e *app.Env) *cobra.Command {
 		Use:   "status",
 		Short: "show the status of each member, and whether the ring has converged",
 		Long: `status shows one node's view of the cluster. The first line reports whether the live members
-have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
-node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay if the
-direct path to a member is broken. STATE also shows whether a member's entities are draining or
-drained. POOLS lists the pools of each live member, if any has one.
+have the same ring. OWNS is the member's share of the keys in that ring, RTT is the ping time from
+the connected node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay
+if the direct path to a member is broken. STATE also shows whether a member is draining or drained.
+If there are pools, POOLS lists those of each live member, and a second table has each pool's shares.
 To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
@@ -110,10 +111,13 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
 	s.Diagnosis = census.Diagnose(v.Listed)
+	if s.Pools, err = v.PoolShares(); err != nil {
+		return s, err
+	}
 	shares := v.Shares()
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
-		row.drainStatus, row.Pools = drains[m.ID], poolsOf(m)
+		row.drainStatus, row.Pools = drains[m.ID], m.Pools()
 		if i := slices.IndexFunc(links, func(l membership.Link) bool { return l.Node == m.ID }); i >= 0 {
 			row.Linked, row.Queued = links[i].Connected, links[i].Queued
 			row.Via, row.Unreachable = links[i].Via, links[i].Unreachable
@@ -122,20 +126,6 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 		s.Members = append(s.Members, row)
 	}
 	return s, s.missed(ctx, o)
-}
-
-// poolsOf returns the sorted pools of a member. One that is down or stopped is in none.
-func poolsOf(m membership.Member) (pools []string) {
-	if m.Status == membership.StatusDown || m.Status == membership.StatusStopped {
-		return nil
-	}
-	for key := range m.Meta {
-		if name, ok := strings.CutPrefix(key, membership.ReservedMetaPrefix+"pool/"); ok {
-			pools = append(pools, name)
-		}
-	}
-	slices.Sort(pools)
-	return pools
 }
 
 // whyAlone explains why a node is standalone, based on the events of its current process.
@@ -193,8 +183,10 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 	if slices.ContainsFunc(s.Members, func(m memberStatus) bool { return len(m.Pools) > 0 }) {
 		grid.Column("POOLS", func(row int) string { return cmp.Or(cli.Line(strings.Join(s.Members[row].Pools, ", ")), "-") })
 	}
-	_, err := s.AddLayout(grid).WriteTo(w)
-	return err
+	if _, err := s.AddLayout(grid).WriteTo(w); err != nil {
+		return err
+	}
+	return report.WritePools(w, s.Pools)
 }
 
 func lastSeen(e *app.Env, asked string, m memberStatus) string {
@@ -225,7 +217,7 @@ func (s statusReply) sentence() string {
 		if s.Ring != "" {
 			where = " in " + ring
 		}
-		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, s.Why)
+		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, strings.Join(append([]string{s.Why}, s.PoolFailures()...), "; "))
 	}
 	var quiet []string // "down: d, e"
 	silent := make(map[string]bool)
@@ -267,7 +259,7 @@ func (s statusReply) sentence() string {
 	if len(s.Paused) > 0 {
 		parts = append(parts, "paused kinds: "+report.List(s.Paused))
 	}
-	parts = append(parts, s.StoreFaults...)
+	parts = slices.Concat(parts, s.StoreFaults, s.PoolFailures())
 	return strings.Join(parts, "; ")
 }
 

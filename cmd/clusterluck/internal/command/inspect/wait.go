@@ -38,8 +38,8 @@ func NewWaitCommand(e *app.Env) *cobra.Command {
 least --nodes live members, which must also have the same ring if --agree is set. The node does not
 have to be running yet. After --timeout, wait prints the unmet condition and exits 7.
 
---settled also waits until no handoff or drain of entities is unfinished, as between the steps of a
-rolling update. --restart waits until a node can restart safely; see clusterluck help check. Both
+--settled also waits until no handoff of entities and no drain is unfinished, as between the steps of
+a rolling update. --restart waits until a node can restart safely; see clusterluck help check. Both
 imply --agree.`,
 		Example: "  clusterluck wait --nodes 3 --agree --timeout 30s\n  clusterluck wait --nodes 3 --settled",
 		Args:    cobra.NoArgs,
@@ -56,7 +56,7 @@ imply --agree.`,
 	cmd.Flags().IntVar(&want.nodes, "nodes", 0, "minimum number of live members")
 	cmd.Flags().BoolVar(&want.agree, "agree", false, "also wait until all live members have the same ring")
 	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "maximum time to wait")
-	cmd.Flags().BoolVar(&want.settled, "settled", false, "also wait until no handoff of entities is unfinished")
+	cmd.Flags().BoolVar(&want.settled, "settled", false, "also wait until no handoff of entities and no drain is unfinished")
 	restartFlag(cmd, &want.restart, "`node` that must become safe to restart")
 	settings.Own(cmd.Flags(), "timeout")
 	return cmd
@@ -174,7 +174,7 @@ func (w wanted) lookAtEntities(ctx context.Context, o membership.Operator, membe
 			return "", "", err
 		}
 		found = cli.Safe(w.restart) + " can restart now"
-		risks = append(all.RestartRisks(w.restart), report.MinimumRisks(w.restart, len(members), s.MinMembers)...)
+		risks = append(all.RestartRisks(w.restart, members), report.MinimumRisks(w.restart, len(members), s.MinMembers)...)
 	}
 	for _, m := range members {
 		if m.Status == membership.StatusAlive {

@@ -18,9 +18,9 @@ import (
 // drainHelp ends the help of the commands that take nodes out of the ring.
 const drainHelp = `
 
-A running node first hands its entities to the other hosts. If states would be lost, or the handoff
-does not finish in time, the command names them, changes nothing and exits 1. --timeout defaults to
-1m for this step.`
+A running node first leaves its pools, and hands its entities to the other hosts. If states would be
+lost, or the handoff does not finish in time, the command names them, changes nothing and exits 1.
+--timeout defaults to 1m for this step.`
 
 // discardFlag adds --discard. A setting for all commands, such as an environment variable, does
 // not set it.

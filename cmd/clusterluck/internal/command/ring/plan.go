@@ -30,6 +30,7 @@ type plan struct {
 	Flows  []flow     `json:"flows"`
 
 	Entities []membership.Holding `json:"entities,omitempty"` // on the nodes that are removed or updated
+	Pools    []poolChange         `json:"pools,omitempty"`    // of those nodes
 }
 
 func (p plan) removes(id string) bool {
@@ -88,7 +89,7 @@ func NewPlanCommand(e *app.Env) *cobra.Command {
 		Short: "preview the keys that a ring change would move, and save the plan",
 		Long: `plan previews a change to the ring and saves it. Nothing changes until you run commit, which
 applies the most recent plan, or fails if the ring has changed in the meantime. It also counts the
-entities on the nodes that the change removes or updates.`,
+entities on the nodes that the change removes or updates, and shows the effect on their pools.`,
 		Example: `  clusterluck plan remove ams-2
   clusterluck plan insert ams-4 10.0.0.9:7022 --weight 6
   clusterluck commit`,
@@ -139,8 +140,13 @@ func planCommand(e *app.Env, use, short, example string, parse func([]string) (m
 				if p.Entities, err = holdings(ctx, c.Operator, changes); err != nil {
 					return err
 				}
+				if p.Pools, err = planPools(before, changes); err != nil {
+					return err
+				}
 				unsaved := savePlan(e, p)
-				write := func(w io.Writer) error { return errors.Join(writePlan(w, p, before), writeHoldings(w, p)) }
+				write := func(w io.Writer) error {
+					return errors.Join(writePlan(w, p, before), writePools(w, p), writeHoldings(w, p))
+				}
 				if err := format.Answer(e.Stdout, p, write); err != nil {
 					return err
 				}

@@ -1,0 +1,45 @@
+//go:build browser
+
+package main
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+)
+
+func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
+	const mail = `<i>mail & "post"`
+	nodes := formRing(t, "web", "images-1", "images-2", "mail-1", "mail-2")
+	web := nodes[0]
+	servePool(t, "images", nodes[1:3]...)
+	servePool(t, mail, nodes[3:]...)
+	b := open(t, browser(t), testenv.Must(trial.LivePage(t.Context(), web)), "light", 1366)
+	row := func(pool string) string {
+		return fmt.Sprintf(`([...document.querySelectorAll('#pools tbody tr')].find(tr => tr.key === %q)?.innerText ?? '')`, pool)
+	}
+	b.until(`/2\sserving\s+images-1\s[\d.]+\s%, images-2\s[\d.]+\s%/.test(`+row("images")+`) && `+row(mail)+`.includes('mail-2')`, time.Minute)
+
+	served, _ := callPool(web, mail, "user:42")
+	b.activate("#key")
+	b.press("user:42")
+	b.until(fmt.Sprintf(`document.querySelector('#owners').textContent.includes(%q)`, "In the pool "+mail+", it belongs to "+served), time.Minute)
+	b.readable("pools")
+
+	script(t, web, cli.ExitOK, "drain mail-1")
+	_, _ = callPool(web, "images", "bad")
+	_, _ = callPool(web, "retired", "key")
+	for _, text := range []string{"mail-1 is drained", "Server images on images-", "Pool retired has no live member"} {
+		b.until(fmt.Sprintf(problems+`.some(text => text.startsWith(%q))`, text), time.Minute)
+	}
+	b.until(`/1\sserving, 1\swith\sa\scrashed/.test(`+row("images")+`) && /1\sdrained/.test(`+row(mail)+`)`, time.Minute)
+	if evaluate[bool](b, `document.querySelector('main i') !== null`) {
+		t.Error("the name of a pool has injected an element")
+	}
+	b.readable("pool-faults")
+	b.quiet()
+}

@@ -1,0 +1,166 @@
+package clusterhttp
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
+)
+
+// A pool is an element of state.Pools.
+type pool struct {
+	Name    string       `json:"name"`
+	Members []poolMember `json:"members"`           // the live ones, sorted by ID
+	Drained []string     `json:"drained,omitempty"` // the nodes that an operator's drain keeps out
+
+	down    []string // the nodes that were in it when they failed or stopped
+	failing []string // the nodes whose requests have failed, because it is empty
+}
+
+// A poolMember is a member of a pool with its fraction of the pool's keys.
+type poolMember struct {
+	ID    string  `json:"id"`
+	Share float64 `json:"share"`
+}
+
+// listPools returns the pools of which the members or their reports have a trace, sorted by name. A pool
+// that was retired has none. The shares are zero.
+func listPools(members []membership.Member, reports []memberReport) []pool {
+	byName := make(map[string]*pool)
+	named := func(name string) *pool {
+		if byName[name] == nil {
+			byName[name] = &pool{Name: name, Members: []poolMember{}}
+		}
+		return byName[name]
+	}
+	for _, m := range members {
+		for _, name := range hostmeta.Pools(m.Meta) {
+			if p := named(name); running(m) {
+				p.Members = append(p.Members, poolMember{ID: m.ID})
+			} else {
+				p.down = append(p.down, m.ID)
+			}
+		}
+	}
+	for _, r := range reports {
+		for _, name := range r.Pools.Drained {
+			// A report may be older than the member's return.
+			if p := named(name); !p.has(r.Node) {
+				p.Drained = append(p.Drained, r.Node)
+			}
+		}
+		for _, name := range r.Pools.Failing {
+			p := named(name)
+			p.failing = append(p.failing, r.Node)
+		}
+	}
+
+	pools := []pool{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		pools = append(pools, *byName[name])
+	}
+	return pools
+}
+
+func (p *pool) has(id string) bool {
+	return slices.ContainsFunc(p.Members, func(m poolMember) bool { return m.ID == id })
+}
+
+// poolRings caches the shares of each pool. It is safe for concurrent use.
+type poolRings struct {
+	mu     sync.Mutex
+	byName map[string]*ringCache
+}
+
+// addShares fills in the shares of the pools, and forgets all other pools.
+func (r *poolRings) addShares(c *membership.Cluster, pools []pool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	kept := make(map[string]*ringCache)
+	for _, p := range pools {
+		cache := r.byName[p.Name]
+		if cache == nil {
+			cache = new(ringCache)
+		}
+		kept[p.Name] = cache
+
+		shares := cache.shares(c.Pool(p.Name).Ring())
+		for i, m := range p.Members {
+			p.Members[i].Share = shares[m.ID]
+		}
+	}
+	r.byName = kept
+}
+
+// checkPools reports the pools that are empty.
+func (d *diagnosis) checkPools(pools []pool) {
+	var empty []string
+	for _, p := range pools {
+		if len(p.Members) > 0 {
+			continue
+		}
+		empty = append(empty, p.Name)
+		text := "Pool " + safeLine(p.Name) + " has no live member"
+		if len(p.failing) > 0 {
+			text += ", and requests from " + list(p.failing) + " fail"
+		}
+		text += ": " + p.remedy()
+		d.problems = append(d.problems, Problem{Type: "empty-pool", Severity: critical, Nodes: p.failing, Text: text})
+	}
+	if len(empty) > 0 {
+		d.sentences = append(d.sentences, "The "+namesPhrase("pool", empty).does("has", "have")+" no live member.")
+	}
+}
+
+// remedy returns the advice for a pool that is empty.
+func (p *pool) remedy() string {
+	switch {
+	case len(p.Drained) > 0:
+		return "run clusterluck drain NODE --undo for " + list(p.Drained) + ", or start another worker"
+	case len(p.down) > 0:
+		return "restart " + list(p.down) + ", or start another worker"
+	}
+	return "start a worker, or correct the pool's name"
+}
+
+// checkServers reports the servers that have crashed permanently on the members of pools.
+func (d *diagnosis) checkServers(reports []memberReport) {
+	dead, crashed := make(map[string][]string), make(map[string][]string)
+	for _, r := range reports {
+		for _, name := range r.Pools.DeadServers {
+			dead[name] = append(dead[name], r.Node)
+		}
+		for _, name := range r.Pools.CrashedServers {
+			crashed[name] = append(crashed[name], r.Node)
+		}
+	}
+
+	add := func(problem, severity string, nodes map[string][]string, detail string) {
+		for _, name := range slices.Sorted(maps.Keys(nodes)) {
+			text := "Server " + safeLine(name) + " on " + list(nodes[name]) + " has crashed and was not restarted" + detail
+			d.problems = append(d.problems, Problem{Type: problem, Severity: severity, Nodes: nodes[name], Text: text})
+		}
+	}
+	add("dead-server", critical, dead, ", so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
+	add("crashed-server", notice, crashed, "; it has had no request in the last minute")
+
+	if len(dead) > 0 {
+		nodes := slices.Concat(slices.Collect(maps.Values(dead))...)
+		slices.Sort(nodes)
+		servers := namesPhrase("server", slices.Sorted(maps.Keys(dead)))
+		d.sentences = append(d.sentences, "The "+servers.does("has", "have")+" crashed on "+d.subject(slices.Compact(nodes)).name+".")
+	}
+}
+
+// poolOwners returns the owner of a key in each pool of the given members.
+func (h *Handler) poolOwners(members []membership.Member, key string) map[string]string {
+	owners := make(map[string]string)
+	for _, p := range listPools(members, nil) {
+		if id, ok := h.cluster.Pool(p.Name).Ring().Owner(key); ok {
+			owners[p.Name] = id
+		}
+	}
+	return owners
+}

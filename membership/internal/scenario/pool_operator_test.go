@@ -1,0 +1,185 @@
+package scenario_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+func operatorOf(c *membership.Cluster) membership.Operator {
+	return membership.Operator{Kernel: c.Kernel(), Node: c.ID()}
+}
+
+func (w *world) wantHealth(id string, want membership.PoolHealth) {
+	w.Helper()
+	if got := w.Node(id).PoolHealth(); !reflect.DeepEqual(got, want) {
+		w.Errorf("the health of %s is %+v, want %+v", id, got, want)
+	}
+}
+
+func TestOperatorsDrainLastsUntilItIsUndoneOrTheNodeRestarts(t *testing.T) {
+	pooled(t, 2, func(*membership.Config) {}, func(w *world, a *audience) {
+		serves := func(want bool) {
+			w.Helper()
+			elapse(time.Minute)
+			if got := w.Node("web").Pool(worker).Ring().Has("n1"); got != want {
+				w.Errorf("n1 is in the pool: %t, want %t", got, want)
+			}
+		}
+		n1 := w.Node("n1")
+		w.ok("drain", operatorOf(n1).Drain(w.Context()))
+		w.ok("register", errors.Join(n1.Pool(worker).Register(w.Context()), n1.Pool("later").Register(w.Context())))
+		serves(false)
+		w.wantHealth("n1", membership.PoolHealth{Drain: membership.Drained, Drained: []string{"later", worker}})
+
+		w.ok("drain by the program", n1.Pool("later").Drain(w.Context()))
+		w.ok("resume", operatorOf(n1).Resume(w.Context()))
+		serves(true)
+		if m, _ := n1.Member("n1"); len(m.Pools()) != 1 {
+			w.Errorf("n1 has returned to the pools %q", m.Pools())
+		}
+
+		w.ok("drain", operatorOf(n1).Drain(w.Context()))
+		w.ok("close", n1.Close())
+		w.Restart("n1")
+		serves(true)
+		w.wantHealth("n1", membership.PoolHealth{})
+	})
+}
+
+func TestSimultaneousDrainsLeaveOneMemberOfAPool(t *testing.T) {
+	pooled(t, 3, noDisk, func(w *world, _ *audience) {
+		var drains sync.WaitGroup
+		for _, id := range []string{"n1", "n2", "n3"} {
+			drains.Go(func() {
+				if err := operatorOf(w.Node(id)).Drain(w.Context()); err != nil && !errors.Is(err, membership.ErrLastHost) {
+					w.Errorf("%s: %v", id, err)
+				}
+			})
+		}
+		drains.Wait()
+		w.WaitAgree()
+		if w.Node("web").Pool(worker).Ring().Len() == 0 {
+			w.Error("the pool is empty")
+		}
+	})
+}
+
+func TestOperatorsDrainContinuesAfterItsDeadline(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		n1 := w.Node("n1")
+		slow := membership.KeyCall{Key: keyOf(n1.Pool(worker), "n1"), Server: worker, Event: "forward", Value: time.Minute}
+		w.ok("cast", w.Node("web").Pool(worker).Cast(w.Context(), slow))
+		if err := operatorOf(n1).Drain(w.Context()); !errors.Is(err, context.DeadlineExceeded) {
+			w.Errorf("Drain = %v, want a timeout", err)
+		}
+		w.wantHealth("n1", membership.PoolHealth{Drain: membership.Draining, Drained: []string{worker}})
+		elapse(time.Minute)
+		w.wantHealth("n1", membership.PoolHealth{Drain: membership.Drained, Drained: []string{worker}})
+	})
+}
+
+// An olderKernel hides the event that a release without an operator's drain of pools lacks.
+type olderKernel struct{ *transport.Kernel }
+
+func (k olderKernel) Call(ctx context.Context, node, server string, m transport.Message) (transport.Answer, error) {
+	m.Body = bytes.Replace(m.Body, []byte("pool-health"), []byte("no-such-one"), 1)
+	return k.Kernel.Call(ctx, node, server, m)
+}
+
+func TestDrainOfAnOlderNodeSaysThatItStillServes(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		err := membership.Operator{Kernel: olderKernel{w.Node("n2").Kernel()}, Node: "n1"}.Drain(w.Context())
+		if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), `still serves ["worker"]`) {
+			w.Errorf("Drain = %v, want ErrUnsupported with the pool", err)
+		}
+	})
+}
+
+func TestEmptyPoolIsReportedOnlyWhileItsRequestsFail(t *testing.T) {
+	pooled(t, 1, noDisk, func(w *world, a *audience) {
+		web, pool := a.latest["web"], w.Node("n1").Pool(worker)
+		failing := membership.PoolHealth{Failing: []string{worker}}
+		w.ok("drain", pool.Drain(w.Context()))
+		w.wantHealth("web", membership.PoolHealth{})
+
+		_ = web.castToPool(0, time.Second)
+		elapse(59 * time.Second)
+		w.wantHealth("web", failing)
+		elapse(time.Second)
+		w.wantHealth("web", membership.PoolHealth{})
+
+		_, _ = web.callPool("key", time.Second)
+		w.wantHealth("web", failing)
+		w.ok("register", pool.Register(w.Context()))
+		elapse(3 * time.Second)
+		w.wantHealth("web", membership.PoolHealth{})
+	})
+}
+
+func fragile(_ context.Context, s *genserver.Server) error {
+	genserver.Handle(s, "panic", func(context.Context, genserver.From, int) (int, error) { panic("bad input") })
+	return nil
+}
+
+func TestDeadServerIsReportedWhileItRefusesRequests(t *testing.T) {
+	for _, sender := range []string{"n1", "web"} {
+		pooled(t, 1, noDisk, func(w *world, _ *audience) {
+			n1, names := w.Node("n1"), []string{"fragile"}
+			send := func() {
+				_ = w.Node(sender).Pool(worker).Cast(w.Context(), membership.KeyCall{Server: "fragile", Event: "panic"})
+				elapse(time.Second)
+			}
+			_, err := genserver.Start(n1.Kernel(), "fragile", fragile)
+			w.ok("start", err)
+			send()
+			w.wantHealth("n1", membership.PoolHealth{CrashedServers: names})
+			send()
+			w.wantHealth("n1", membership.PoolHealth{DeadServers: names})
+			elapse(time.Minute)
+			w.wantHealth("n1", membership.PoolHealth{CrashedServers: names})
+
+			w.ok("register", n1.Pool("fragile").Register(w.Context()))
+			w.wantHealth("n1", membership.PoolHealth{DeadServers: names})
+			w.ok("drain", errors.Join(n1.Pool("fragile").Drain(w.Context()), n1.Pool(worker).Drain(w.Context())))
+			w.wantHealth("n1", membership.PoolHealth{})
+
+			w.ok("register", n1.Pool(worker).Register(w.Context()))
+			server, err := genserver.Start(n1.Kernel(), "fragile", fragile)
+			w.ok("start", err)
+			w.ok("stop", server.Stop(w.Context()))
+			send()
+			w.wantHealth("n1", membership.PoolHealth{})
+		})
+	}
+}
+
+// Six panics at once exceed a supervisor's limit. The servers that it then stops have not crashed, but are dead too.
+func TestServersOfASupervisorThatGaveUpAreDead(t *testing.T) {
+	pooled(t, 1, noDisk, func(w *world, _ *audience) {
+		k := w.Node("n1").Kernel()
+		nested := genserver.Supervise(genserver.Group{Children: []genserver.Child{{Name: "nephew", Init: fragile}}})
+		_, err := genserver.Start(k, "top", genserver.Supervise(genserver.Group{Children: []genserver.Child{
+			{Name: "fragile", Init: fragile}, {Name: "sibling", Init: nested},
+		}}))
+		w.ok("start", err)
+		for range 6 {
+			_ = genserver.Cast(w.Context(), k, "fragile", "panic", 0)
+		}
+		elapse(time.Second)
+
+		w.wantHealth("n1", membership.PoolHealth{CrashedServers: []string{"fragile", "nephew", "sibling", "top"}})
+		if got := k.Stats().Crashes["fragile"]; got != 4 {
+			w.Errorf("the kernel has counted %d crashes, want 4", got)
+		}
+	})
+}
