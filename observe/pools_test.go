@@ -93,6 +93,7 @@ func TestRoutineOperationsOnAPoolFireNoAlert(t *testing.T) {
 			servers[n.ID()] = serveMail(t, n)
 		}
 		client := c.AddClient("client")
+		c.WaitAgree()
 		check := func(n *membership.Cluster) {
 			for series, value := range scrape(t, observe.NewCollectorWithProbe(n, func(context.Context) error { return nil })) {
 				if name, _, _ := strings.Cut(series, "{"); value > 0 && slices.Contains(watched, name) {
