@@ -14,10 +14,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// BenchmarkMeter reports the cost of the meters and their sweeps, as a percentage of
+// BenchmarkMetering reports the cost of the meters and their sweeps, as a percentage of
 // the cheapest call: a local one to an active entity whose handler does nothing. Each round makes
 // real calls for one sweep interval, and then repeats only their metering.
-func BenchmarkMeter(b *testing.B) {
+func BenchmarkMetering(b *testing.B) {
 	for _, n := range []int{1, 1000, 10_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
 			h, keys := startIdleKind(b, n), make([]string, n)
@@ -55,9 +55,9 @@ func BenchmarkMeter(b *testing.B) {
 	}
 }
 
-// BenchmarkSketch is like BenchmarkMeter for the case that uses the sketch most: each call
+// BenchmarkMeteringWithSketch is like BenchmarkMetering for the case that uses the sketch most: each call
 // activates another key, and evicts one.
-func BenchmarkSketch(b *testing.B) {
+func BenchmarkMeteringWithSketch(b *testing.B) {
 	h, profile := startIdleKind(b, 100), hotkeys.NewManualProfile()
 	keys, meters := make([]string, 1000), make([]hotkeys.Meter, 1000)
 	var calls int
