@@ -246,6 +246,18 @@ func TestCountingReportsProgressAndStopsWithinAConfiguration(t *testing.T) {
 	}
 }
 
+// On a busy machine, one pass can take a minute.
+func TestTimingRefreshesProgressWithinAPass(t *testing.T) {
+	c := config(t, "jump", keystest.Generate(t, "seq:n=100"), measure.Lookup)
+	reports := 0
+	c.Begin = func(string, int64) { reports = 0 }
+	c.Step = func(int64) { reports++ }
+	run(t, c)
+	if reports <= c.Passes {
+		t.Errorf("progress was reported %d times in %d passes, want more", reports, c.Passes)
+	}
+}
+
 // The load of the owners is a by-product of that of the replicas, if both are counted.
 func TestBalanceIsTheSameWithReplicas(t *testing.T) {
 	set := keystest.Generate(t, "zipf:n=2000,s=1")

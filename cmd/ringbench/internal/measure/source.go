@@ -42,6 +42,9 @@ func (p *pace) begin(what string, steps int64) {
 
 func (p *pace) step() { p.steps(1) }
 
+// refresh reports no progress, which keeps the display current during a long step.
+func (p *pace) refresh() { p.steps(0) }
+
 func (p *pace) steps(n int) {
 	if p.onStep != nil {
 		p.onStep(int64(n))

@@ -118,10 +118,11 @@ func (t *timer) measure(ctx context.Context) error {
 		t.pace.step()
 	}
 	for time.Now().Before(end) && t.reopen() {
-		t.pace.begin("wait for a quieter machine", 0)
+		t.pace.begin("wait for a quieter machine", 1)
 		if err := t.pass(ctx); err != nil {
 			return err
 		}
+		t.pace.step()
 	}
 	return nil
 }
@@ -208,6 +209,7 @@ func (t *timer) pass(ctx context.Context) error {
 			return err
 		}
 		t.collect(garbageMax)
+		t.pace.refresh()
 	}
 	t.passes++
 	return nil
@@ -234,6 +236,7 @@ func (t *timer) plan(instances []*instance) ([]*instance, error) {
 			if err := t.size(in); err != nil {
 				return nil, err
 			}
+			t.pace.refresh()
 		}
 		for range in.row.visits {
 			visits = append(visits, in)
