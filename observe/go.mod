@@ -3,6 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
+	github.com/clusterluck/clusterluck v0.0.0-20270102084212-62499a4ba93c
 	github.com/clusterluck/clusterluck/membership v0.0.0-20270102123023-a668c376657a
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270102104418-a2045acb5fdc
 	github.com/prometheus/client_golang v1.25.0
@@ -14,7 +15,6 @@ require (
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/clusterluck/clusterluck v0.0.0-20270102084212-62499a4ba93c // indirect
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	github.com/flynn/noise v1.1.0 // indirect
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect

@@ -40,7 +40,7 @@ func TestCollectorReportsAnEmptyPoolAndADeadServer(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, n2 *membership.Cluster) {
 		serveMail(t, n1)
 		worker, sender := observe.NewCollector(n1), observe.NewCollector(n2)
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		lint(t, worker)
 		scrape(t, worker).check(t, samples{"pool_members{pool=mail}": 1, "pool_owned_ratio{pool=mail}": 1, "server_crashes_total{server=mail}": 0})
 		scrape(t, sender).check(t, samples{"pool_members{pool=mail}": 1, "pool_owned_ratio{pool=mail}": 0})
@@ -52,7 +52,7 @@ func TestCollectorReportsAnEmptyPoolAndADeadServer(t *testing.T) {
 		if err := (membership.Operator{Kernel: n1.Kernel(), Node: n1.ID(), AllowLastHost: true}).Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		scrape(t, worker).check(t, samples{"pool_drained{pool=mail}": 1, "server_crashes_total{server=mail}": 1})
 		scrape(t, sender).check(t, samples{"pool_members{pool=mail}": 0, "pool_failing{pool=mail}": 0})
 		_ = sendMail(n2, 1)

@@ -220,7 +220,7 @@ func TestHandlersRouteAfterTheNodeHasLeft(t *testing.T) {
 func forwarder(forward func(ctx context.Context, n int) error) func(*service.Config) {
 	serve := func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "forward", func(ctx context.Context, _ genserver.From, n int) (bool, error) {
-			time.Sleep(100 * time.Millisecond)
+			<-time.After(100 * time.Millisecond)
 			return true, forward(ctx, n)
 		})
 		return nil
