@@ -9,7 +9,7 @@
 //		Logger: slog.Default(),
 //	})
 //	defer node.Close()
-//	_, err = genserver.Start(node.Kernel(), "greeter", initGreeter)
+//	server, err := genserver.Start(node.Kernel(), "greeter", initGreeter)
 //	err = node.WaitConverged(ctx) // until it has joined, the node owns every key
 //
 //	pool := node.Pool("greeters")
@@ -19,10 +19,17 @@
 //	reply, err := membership.CallPool[string](ctx, pool, call)
 //	err = pool.Cast(ctx, call) // one-way
 //
-//	err = pool.Drain(ctx) // before the server stops
+//	select {
+//	case <-shutdown: // for example on SIGTERM, which must not end ctx
+//		err = pool.Drain(ctx)
+//		err = server.Stop(ctx)
+//	case <-server.Done():
+//		return server.Err() // a crashed server would otherwise keep its keys
+//	}
 //
-// Package [genserver] shows how to write a server. To keep a durable state for each key, start
-// with [github.com/clusterluck/clusterluck/membership/entity] instead.
+// [github.com/clusterluck/clusterluck/membership/service.Run] takes these steps for a whole
+// program. Package [genserver] shows how to write a server. To keep a durable state for each key,
+// start with [github.com/clusterluck/clusterluck/membership/entity] instead.
 //
 // [Start] runs a node. The node joins a cluster through the seed addresses in
 // Config.Join, or when you call [Cluster.Meet]. A [Pool] divides keys among the members that

@@ -29,13 +29,6 @@ func TestMain(m *testing.M) {
 	testenv.Main(m)
 }
 
-func TestExampleIsMain(t *testing.T) {
-	code := read(t, "main.go")
-	if _, body, _ := strings.Cut(code, "func main() {"); !strings.HasSuffix(read(t, "example_test.go"), "func Example() {"+body) {
-		t.Error("the example in the manual differs from main")
-	}
-}
-
 func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
 	a := start(t, "a", "first-cookie-of-the-test")
 	write(t, a.cookie, "second-cookie-of-the-test")

@@ -53,5 +53,9 @@ func Example_callPool() {
 	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
 	reply, err := membership.CallPool[string](ctx, pool, call) // runs on the owner of user:42
 	fmt.Println(reply, err)
-	// Output: ams-1 greets Ada <nil>
+	err = pool.Drain(ctx) // before the server stops: leave the pool, and wait for the requests in flight
+	fmt.Println(err)
+	// Output:
+	// ams-1 greets Ada <nil>
+	// <nil>
 }
