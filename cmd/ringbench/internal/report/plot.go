@@ -9,6 +9,10 @@ import (
 	"github.com/go-analyze/charts/chartdraw/drawing"
 )
 
+// svgRoom is the factor of extra space for text in SVG. The viewer uses its own fonts,
+// which may be wider than the font used for layout.
+const svgRoom = 1.1
+
 // WritePlot writes the plot of a metric as SVG or PNG. The plots of several files
 // are stacked vertically.
 func WritePlot(w io.Writer, format, metric string, files []Named) error {
@@ -33,7 +37,11 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 	}
 	const width, height, size = 680, 400, 11
 	total := height * len(all)
-	p := newPen(format, width, total, size, 1)
+	room := svgRoom
+	if format == "png" {
+		room = 1
+	}
+	p := newPen(format, width, total, size, room)
 	chartdraw.Draw.Box(p, chartdraw.Box{Right: width, Bottom: total}, chartdraw.Style{FillColor: drawing.ColorWhite})
 	for i, c := range all {
 		const margin = 12
@@ -57,9 +65,7 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 // svg returns the plot as an inline SVG element that takes its colors from the
 // page, and matches the page's font size.
 func (c *chart) svg(width, height int) (string, error) {
-	// The page uses its own fonts, so leave 10% extra space in case they are wider
-	// than the font used for layout.
-	p := newPen("svg", width, height, 12, 1.1)
+	p := newPen("svg", width, height, 12, svgRoom)
 	const margin = 3
 	box := chartdraw.Box{Left: margin, Right: width - margin, Top: 2 * margin, Bottom: height - margin}
 	if err := c.draw(p, width, height, box, false); err != nil {

@@ -189,6 +189,22 @@ func TestPlotsStayOnTheCanvas(t *testing.T) {
 	}
 }
 
+// The viewer of an SVG file chooses the font. Many Linux systems have only DejaVu Sans, which is
+// wider than the font of the layout.
+func TestPlotsLeaveSpaceForAWiderFont(t *testing.T) {
+	const label = "ring (160 points, 2 probes)"
+	const width = 588 // of the label in DejaVu Sans, in the units of the viewBox, as Chromium measures it
+
+	p := plotSVG(t, "lookup", "a", file(timed(label, 1, "lookup", 1), timed(label, 2, "lookup", 2)))
+	at := slices.Index(p.texts(), label)
+	if at < 0 {
+		t.Fatalf("no text %q in %q", label, p.texts())
+	}
+	if end, edge := p.Texts[at].X+width, numbers(p.ViewBox)[2]; end > edge {
+		t.Errorf("the legend ends at %v, beyond the edge at %v", end, edge)
+	}
+}
+
 // margin reports whether the margins of an image are white. Text that is wider than
 // measured extends into them.
 func margin(img image.Image) (int, bool) {
