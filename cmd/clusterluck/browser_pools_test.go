@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -42,4 +44,32 @@ func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
 	}
 	b.readable("pool-faults")
 	b.quiet()
+}
+
+// The manual shows this cluster. scripts/pictures.sh takes the screenshot from here.
+func TestBrowserShowsHealthyPools(t *testing.T) {
+	nodes := formRing(t, "web", "a", "b", "c")
+	servePool(t, "images", nodes[1], nodes[2])
+	servePool(t, "mail", nodes[2], nodes[3])
+
+	const width = 900 // about that of a rendered Markdown page
+	b := open(t, browser(t), testenv.Must(trial.LivePage(t.Context(), nodes[0])), "light", width)
+	b.until(`document.querySelector('h1').textContent === 'All 4 nodes agree.'`, time.Minute)
+	b.until(column("members", 7)+`.join(';') === 'images;images, mail;mail;'`, time.Minute)
+	b.activate("#key")
+	b.press("user:42")
+	b.until(`document.querySelector('#owners').textContent.includes('In the pool mail')`, time.Minute)
+	if found := evaluate[[]string](b, problems); len(found) > 0 {
+		t.Errorf("a healthy cluster has the problems %q", found)
+	}
+	b.readable("healthy-pools")
+	b.quiet()
+
+	// The manual has space only for the top of the page, down to the members.
+	evaluate[bool](b, `document.activeElement.blur(), true`)
+	height := evaluate[int64](b, `Math.floor(document.querySelector('#history').getBoundingClientRect().top)`)
+	if err := chromedp.Do(b.ctx, chromedp.EmulateViewport(width, height, chromedp.EmulateScale(2))); err != nil {
+		t.Fatal(err)
+	}
+	b.save("live-page.png", chromedp.CaptureScreenshot())
 }

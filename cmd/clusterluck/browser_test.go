@@ -154,14 +154,20 @@ func (b *tab) until(condition string, most time.Duration) time.Duration {
 	return time.Since(start)
 }
 
-// picture saves a screenshot, if BROWSER_SCREENSHOTS is set.
+// picture saves a screenshot of the whole page, if BROWSER_SCREENSHOTS is set.
 func (b *tab) picture(name string) {
+	b.Helper()
+	b.save(name, chromedp.FullScreenshot(100))
+}
+
+// save takes a screenshot and saves it, if BROWSER_SCREENSHOTS is set.
+func (b *tab) save(name string, screenshot chromedp.Action[[]byte]) {
 	b.Helper()
 	dir := os.Getenv("BROWSER_SCREENSHOTS")
 	if dir == "" {
 		return
 	}
-	png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
+	png, err := chromedp.Run(b.ctx, screenshot)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 var updatePicture = flag.Bool("update-picture", false, "rewrite docs/ring.svg")
 
-// The README's picture must match the output of "ring --svg" for three members
+// The manual's picture must match the output of "ring --svg" for three members
 // with weights in the ratio 1:1:2.
 func TestReadmeHasThePictureOfARing(t *testing.T) {
 	nodes := formRing(t, "ams-1", "ams-2", "fra-1")
@@ -28,6 +28,6 @@ func TestReadmeHasThePictureOfARing(t *testing.T) {
 		}
 	}
 	if want, err := os.ReadFile(file); err != nil || string(want) != drawn {
-		t.Errorf("%s is out of date (%v); to regenerate it, run: go test -run Readme ./cmd/clusterluck -update-picture", file, err)
+		t.Errorf("%s is out of date (%v); to regenerate it, run scripts/pictures.sh", file, err)
 	}
 }

@@ -95,6 +95,27 @@ func TestGuideShowsRealOutput(t *testing.T) {
 	}
 }
 
+// The commands that the reference gives for its plot must draw that plot.
+func TestReferencePageShowsARealPlot(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
+	page := string(testenv.Must(os.ReadFile("../../docs/reference/ringbench.md")))
+	shown := string(testenv.Must(os.ReadFile("../../docs/peak-load.svg")))
+	commands := regexp.MustCompile(`(?m)^ringbench (run .*)\nringbench (report .* -o peak-load\.svg)$`).FindStringSubmatch(page)
+	if commands == nil {
+		t.Fatal("the page has no commands that write peak-load.svg")
+	}
+
+	t.Chdir(t.TempDir())
+	for _, args := range commands[1:] {
+		if _, stderr, code := ringbench(t, args); code != 0 {
+			t.Fatalf("ringbench %s: exit code %d: %s", args, code, stderr)
+		}
+	}
+	if drawn := string(testenv.Must(os.ReadFile("peak-load.svg"))); drawn != shown {
+		t.Error("docs/peak-load.svg is out of date; to regenerate it, run scripts/pictures.sh")
+	}
+}
+
 // Every command and flag that the documentation shows must exist.
 func TestPagesNameCommandsThatExist(t *testing.T) {
 	calls := documented(t)
