@@ -13,6 +13,7 @@
 //     ASCII, struct fields that are private to a group of files;
 //   - documents: links, anchors, commands, code blocks and paths resolve, and
 //     benchmark summaries agree with the generated tables;
+//   - pictures: images and diagrams have alternative text, and images are small;
 //   - references: the pages that comments, messages, scripts and alerts name exist.
 //
 // A check is a function from a file tree to findings. Each runs on the real tree,

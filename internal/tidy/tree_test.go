@@ -52,6 +52,7 @@ var treeRules = []struct {
 	{"no test skips or sleeps", checkTests},
 	{"tests are isolated from the user's settings", checkIsolation},
 	{"links in documents resolve", checkLinks},
+	{"pictures are small and have alternative text", checkPictures},
 	{"the index lists every page", checkIndex},
 	{"pages named in code and deployment files exist", checkReferences},
 	{"pages named by releases still exist", checkReleasedReferences},
