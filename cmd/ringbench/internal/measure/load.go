@@ -17,20 +17,18 @@ type load struct {
 	fair     []float64 // share of each node by weight; sums to 1
 }
 
-// newLoad returns a load without keys, and the index of each node in it.
-func newLoad(nodes []hashring.Node) (*load, map[string]int) {
+// newLoad returns a load without keys.
+func newLoad(nodes []hashring.Node) *load {
 	l := &load{nodes: nodes}
-	index := make(map[string]int, len(l.nodes))
 	total := 0.0
-	for i, n := range l.nodes {
-		index[n.ID] = i
+	for _, n := range l.nodes {
 		total += float64(n.Weight)
 	}
 	for _, n := range l.nodes {
 		l.fair = append(l.fair, float64(n.Weight)/total)
 	}
 	l.keys, l.distinct = make([]float64, len(l.nodes)), make([]float64, len(l.nodes))
-	return l, index
+	return l
 }
 
 // A replicaRule appends the n replicas of a key, starting with its owner.
@@ -39,8 +37,8 @@ type replicaRule func(dst []string, key string, n int) []string
 // loads places every distinct key on n replicas. It returns the load of the owners alone, and that
 // of all replicas.
 func (j *job) loads(nodes []hashring.Node, rule replicaRule, set *keys.Set, n int) (owners, replicas *load) {
-	owners, index := newLoad(nodes)
-	replicas, _ = newLoad(nodes)
+	owners, replicas = newLoad(nodes), newLoad(nodes)
+	index := newNodeIndex(nodes)
 	var mu sync.Mutex
 	j.inParallel(set.Distinct(), func(indexes iter.Seq[int]) {
 		type counts struct{ keys, distinct float64 }
@@ -49,7 +47,7 @@ func (j *job) loads(nodes []hashring.Node, rule replicaRule, set *keys.Set, n in
 		for i := range indexes {
 			ids = rule(ids[:0], set.Key(i), n)
 			for rank, id := range ids {
-				at := index[id]
+				at := index.of(id)
 				held[at].keys += float64(set.Count(i))
 				held[at].distinct++
 				if rank == 0 {
@@ -80,9 +78,10 @@ func (j *job) ownerLoad(p algo.Placement, set *keys.Set, moves bool) *load {
 	}
 
 	// A key's owner depends on the keys before it, so place them in order.
-	l, index := newLoad(p.Nodes())
+	l := newLoad(p.Nodes())
+	index := newNodeIndex(l.nodes)
 	for i := range j.indexes(0, set.Len()) {
-		l.keys[index[p.Owner(set.At(i))]]++
+		l.keys[index.of(p.Owner(set.At(i)))]++
 	}
 	return l
 }
