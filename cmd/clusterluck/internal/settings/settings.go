@@ -17,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/pflag"
 
@@ -56,7 +57,8 @@ func Read(path string, must bool) (*Config, error) {
 	c := &Config{Path: path, top: make(object)}
 	data, err := textfile.ReadFile(path, sizeMax)
 	if err != nil && !must {
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		_, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, fs.ErrPermission) {
 			return c, nil
 		}
 	}

@@ -54,3 +54,16 @@ func readAsNobody(path string, must bool) error {
 	}()
 	return <-done
 }
+
+// A path through a file names no config file, as with HOME=/dev/null.
+func TestFileInPlaceOfTheConfigDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "clusterluck")
+	if err := os.WriteFile(dir, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, must := range []bool{false, true} {
+		if _, err := settings.Read(filepath.Join(dir, "config.json"), must); (err != nil) != must {
+			t.Errorf("with must %v: %v", must, err)
+		}
+	}
+}
