@@ -70,7 +70,7 @@ func TestReadmeQuotesTheDemo(t *testing.T) {
 	_, quoted, _ := strings.Cut(string(readme), "```text\n")
 	quoted, _, _ = strings.Cut(quoted, "```")
 	for part := range strings.SplitSeq(quoted, "...\n") {
-		if part == "" || !strings.Contains(demoOutput, withoutNumbers(part)) {
+		if part == "" || !strings.Contains(withoutNumbers(demoOutput), withoutNumbers(part)) {
 			t.Errorf("the README quotes %q, which the demo does not print", part)
 		}
 	}

@@ -5,10 +5,14 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/observe"
 )
 
 // A query is one target of a panel of the Grafana dashboard.
@@ -44,11 +48,29 @@ func dashboardQueries(t *testing.T) (queries []query) {
 	return queries
 }
 
-// dashboard returns the dashboard's queries, and the metrics of a service that has had a request.
+// dashboard returns the dashboard's queries, and the metrics of a service that has had a request and
+// of a pool.
 func dashboard(t *testing.T) (queries []query, metrics string) {
 	p := start(t, "a", "cookie-of-the-dashboard-test")
 	p.expect(t, "POST /carts/ada/tea", "200 1")
-	return dashboardQueries(t), p.request(t, "GET /cluster/metrics")
+	return dashboardQueries(t), p.request(t, "GET /cluster/metrics") + poolMetrics(t)
+}
+
+// poolMetrics returns the series that a member exports for its pool. The service has none.
+func poolMetrics(t *testing.T) string {
+	node, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Insecure: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	if err := node.Pool("mail").Register(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	w := httptest.NewRecorder()
+	observe.Handler(node, node.WaitConverged).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	series := regexp.MustCompile(`(?m)^.*pool="mail".*\n`).FindAllString(w.Body.String(), -1)
+	return strings.Join(series, "")
 }
 
 // A rate needs two samples, or its node is missing from a sum. Three intervals allow for a failed scrape.
