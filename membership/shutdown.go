@@ -37,7 +37,7 @@ func (s shutdown) DrainPools(ctx context.Context) error {
 
 // PrepareLeave implements prestart.Shutdown.
 func (s shutdown) PrepareLeave(ctx context.Context, asyncLimit time.Duration) {
-	if s.c.usesPools() {
+	if s.c.hasPools() {
 		_ = s.c.programServers().Wait(ctx, asyncLimit)
 	}
 	s.c.do(func(g *gossip, _ time.Time) { g.mayLinger = true })

@@ -240,6 +240,12 @@ func queueCasts(t *testing.T, node *membership.Cluster, n int) {
 }
 
 func TestLeavingSenderFollowsTheRolloutOfAPool(t *testing.T) {
+	t.Run("after its first request", func(t *testing.T) { leaveDuringARollout(t, time.Second) })
+	t.Run("before its first request", func(t *testing.T) { leaveDuringARollout(t, 0) })
+}
+
+// leaveDuringARollout stops a sender that has worked on 8 s of casts for the given time.
+func leaveDuringARollout(t *testing.T, worked time.Duration) {
 	inWorld(t, func(w *world) {
 		var finished atomic.Int32
 		var sender *instance
@@ -250,7 +256,7 @@ func TestLeavingSenderFollowsTheRolloutOfAPool(t *testing.T) {
 		}), func(c *service.Config) { c.Leave = true })
 		w.pass(10 * time.Second)
 		queueCasts(w.T, sender.node, 80)
-		w.pass(time.Second)
+		w.pass(worked)
 
 		sender.signal()
 		w.pass(time.Second)
