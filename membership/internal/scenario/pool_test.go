@@ -307,6 +307,23 @@ func TestBlockedCastIsRoutedAgainAfterTheCallTimeout(t *testing.T) {
 	})
 }
 
+// The link to a paused member stays open, and its queue fills up.
+func TestBlockedCastIsRoutedAgainOnceItsMemberIsDown(t *testing.T) {
+	pooled(t, 3, noDisk, func(w *world, _ *audience) {
+		pool := w.Node("n2").Pool(worker)
+		large := membership.KeyCall{Key: keyOf(pool, "n1"), Server: worker, Event: "id", Value: map[string][]byte{"pad": make([]byte, 60<<10)}}
+		w.ok("cast", pool.Cast(w.Context(), large))
+		w.Network().Freeze("n1")
+		defer w.Network().Thaw("n1")
+
+		ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
+		defer cancel()
+		for range 400 { // more than the window and the queue hold
+			w.ok("cast", pool.Cast(ctx, large))
+		}
+	})
+}
+
 // Package permit and package transport must spell the same key.
 func TestCastThatIsSentAgainIsNotCountedAsDropped(t *testing.T) {
 	pooled(t, 1, noDisk, func(w *world, a *audience) {
