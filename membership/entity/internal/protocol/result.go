@@ -122,17 +122,25 @@ func HandlerError(err error) *genserver.Error {
 // DecodeResult returns the reply or the error that a result holds.
 func DecodeResult[Rep any](r Result) (Rep, error) {
 	var zero Rep
-	switch {
-	case r.Failed():
-		return zero, r.err()
-	case len(r) <= 1:
-		return zero, fmt.Errorf("%w: the call was repeated, and its reply was not kept", genserver.ErrBadReply)
-	case r[0] != ResultReply:
-		return zero, fmt.Errorf("%w: %s", genserver.ErrBadReply, r[1:])
+	if err := r.checkReply(); err != nil {
+		return zero, err
 	}
 	rep, err := Decode[Rep](r[1:], false)
 	if err != nil {
 		return zero, fmt.Errorf("%w: %v", genserver.ErrBadReply, err)
 	}
 	return rep, nil
+}
+
+// checkReply returns an error unless r holds a reply.
+func (r Result) checkReply() error {
+	switch {
+	case r.Failed():
+		return r.err()
+	case len(r) <= 1:
+		return fmt.Errorf("%w: the call was repeated, and its reply was not kept", genserver.ErrBadReply)
+	case r[0] != ResultReply:
+		return fmt.Errorf("%w: %s", genserver.ErrBadReply, r[1:])
+	}
+	return nil
 }

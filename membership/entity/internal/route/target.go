@@ -46,22 +46,29 @@ func Call[Req, Rep any](ctx context.Context, t *Target, key string, req Req) (Re
 // CallWithID is like [Call] with a request ID, unless id is empty. If sharesIDs is not empty, the ID belongs to the
 // method with that name.
 func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, sharesIDs, id string, req Req) (rep Rep, err error) {
-	inv, err := newInvocation(t, key, req)
+	request, err := protocol.Encode(t.router.cluster.Kernel(), nil, req)
+	var requestID *protocol.RequestID
+	if err == nil && id != "" {
+		requestID, err = protocol.IdentifyRequest(t.router.kind, key, t.event, sharesIDs, id, req)
+	}
 	if err != nil {
-		return rep, err
+		return rep, t.badRequest(key, err)
 	}
-	if id != "" {
-		inv.RequestID, err = protocol.IdentifyRequest(t.router.kind, key, t.event, sharesIDs, id, req)
-		if err != nil {
-			return rep, t.router.Undelivered(key, t.event, fmt.Errorf("%w: %w", transport.ErrBadRequest, err))
-		}
-		inv.Store = protocol.RequestIDStore
-	}
-	result, err := t.Invoke(ctx, key, inv, t.policy)
+
+	result, err := t.call(ctx, key, request, requestID)
 	if err != nil {
 		return rep, err
 	}
 	return decodeResult[Rep](t, key, result)
+}
+
+// call invokes the target with an encoded request. The ID may be nil.
+func (t *Target) call(ctx context.Context, key string, request []byte, id *protocol.RequestID) (protocol.Result, error) {
+	inv := protocol.Invocation{Request: request, RequestID: id}
+	if id != nil {
+		inv.Store = protocol.RequestIDStore
+	}
+	return t.Invoke(ctx, key, inv, t.policy)
 }
 
 // Invoke runs an invocation at the owner of key, and repeats it as the policy allows.
@@ -88,12 +95,20 @@ func (t *Target) Invoke(ctx context.Context, key string, inv protocol.Invocation
 // yielded like a reply, and any other error last.
 func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yield func(Rep, error) bool) {
 	var zero Rep
-	inv, err := newInvocation(t, key, req)
+	request, err := protocol.Encode(t.router.cluster.Kernel(), nil, req)
 	if err != nil {
-		yield(zero, err)
+		yield(zero, t.badRequest(key, err))
 		return
 	}
-	inv.Seen = []byte{0} // matches no hash
+	err = t.watch(ctx, key, request, func(result protocol.Result) bool { return yield(decodeResult[Rep](t, key, result)) })
+	if err != nil {
+		yield(zero, err)
+	}
+}
+
+// watch is [Watch] for an encoded request. It returns nil if yield has stopped it.
+func (t *Target) watch(ctx context.Context, key string, request []byte, yield func(protocol.Result) bool) error {
+	inv := protocol.Invocation{Request: request, Seen: []byte{0}} // matches no hash
 	var backoff flow.Backoff
 	polling := ctx // the first call returns at once, and so is an ordinary one
 	for {
@@ -102,8 +117,7 @@ func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yi
 		case errors.Is(err, transport.ErrOverload) && !errors.Is(err, protocol.ErrFull):
 			backoff.Wait(ctx, time.Second, nil)
 		case err != nil:
-			yield(zero, err)
-			return
+			return err
 		case len(reply) <= protocol.StateHashLen:
 			// The poll has ended without a result. The next one ignores the state's hash, because the
 			// reply may depend on more than the state.
@@ -114,8 +128,8 @@ func Watch[Req, Rep any](ctx context.Context, t *Target, key string, req Req, yi
 			resultHash := sha256.Sum256(result)
 			inv.Seen = append(resultHash[:], stateHash...)
 			polling = genserver.WithLongPoll(ctx, protocol.EntityServer(t.router.kind, key, ""), t.event)
-			if !yield(decodeResult[Rep](t, key, result)) {
-				return
+			if !yield(result) {
+				return nil
 			}
 		}
 	}
@@ -162,21 +176,23 @@ func (t *Target) busyAt(ctx context.Context, host Host, key string) bool {
 	return busy && err == nil
 }
 
-func newInvocation[Req any](t *Target, key string, req Req) (protocol.Invocation, error) {
-	request, err := protocol.Encode(t.router.cluster.Kernel(), nil, req)
-	if err != nil {
-		return protocol.Invocation{}, t.router.Undelivered(key, t.event, fmt.Errorf("%w: %w", transport.ErrBadRequest, err))
-	}
-	return protocol.Invocation{Request: request}, nil
+// badRequest returns the error of a call whose request cannot be encoded.
+func (t *Target) badRequest(key string, err error) error {
+	return t.router.Undelivered(key, t.event, fmt.Errorf("%w: %w", transport.ErrBadRequest, err))
 }
 
 func decodeResult[Rep any](t *Target, key string, result protocol.Result) (Rep, error) {
 	rep, err := protocol.DecodeResult[Rep](result)
-	switch {
-	case err == nil:
-		return rep, nil
-	case result.Failed():
-		return rep, t.router.runFailure(key, t.event, err)
+	if err != nil {
+		err = t.failure(key, result, err)
 	}
-	return rep, t.router.failure(key, t.event, err)
+	return rep, err
+}
+
+// failure returns the error of a call whose result holds no usable reply.
+func (t *Target) failure(key string, result protocol.Result, err error) error {
+	if result.Failed() {
+		return t.router.runFailure(key, t.event, err)
+	}
+	return t.router.failure(key, t.event, err)
 }
