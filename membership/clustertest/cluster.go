@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,9 +55,11 @@ type Cluster struct {
 	starts  []StartFunc
 	cookie  string
 	network *transporttest.Network
-	nodes   []*node  // in the order in which they were added
-	sides   int      // the number of sides that Partition has created
-	addrs   sync.Map // of the members, by ID; the seeds of clients
+	nodes   []*node // in the order in which they were added
+	sides   int     // the number of sides that Partition has created
+
+	mu    sync.Mutex
+	addrs map[string]string // of the members, by ID; the seeds of clients
 }
 
 // A node holds the state that outlives a killed process.
@@ -89,6 +92,7 @@ func (c Config) New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 		c.Seed = 1
 	}
 	all := &Cluster{t: t, config: c, starts: servers, cookie: transport.NewCookie(), network: transporttest.New(c.Seed)}
+	all.addrs = make(map[string]string)
 	t.TempDir() // registers the removal of the directories, so that it runs after all.end
 	t.Cleanup(all.end)
 	for i := range n {
@@ -203,10 +207,9 @@ func (c *Cluster) AddClient(id string) *membership.Cluster {
 
 // seeds returns the addresses of all nodes other than clients, whether or not they run.
 func (c *Cluster) seeds(context.Context) (addrs []string, _ error) {
-	for _, addr := range c.addrs.Range {
-		addrs = append(addrs, addr.(string))
-	}
-	return addrs, nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Sorted(maps.Values(c.addrs)), nil
 }
 
 func (c *Cluster) add(n *node) *membership.Cluster {
@@ -247,7 +250,9 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	if n.client {
 		return n.live
 	}
-	c.addrs.Store(n.id, n.live.Addr())
+	c.mu.Lock()
+	c.addrs[n.id] = n.live.Addr()
+	c.mu.Unlock()
 	for _, start := range c.starts {
 		s, err := start(n.live)
 		if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
+	"sort"
 	"sync"
 )
 
@@ -85,8 +85,7 @@ func (r *Registry[S]) Stats() []S {
 	for _, e := range r.load() {
 		all = append(all, e.stats())
 	}
-	slices.SortStableFunc(all, r.compare)
-	return all
+	return r.sorted(all)
 }
 
 // Totals is like [Registry.Stats], but includes the counters of the hosts that were removed.
@@ -102,7 +101,11 @@ func (r *Registry[S]) Totals() []S {
 		kind := r.kind(s)
 		totals[kind] = r.plus(s, totals[kind])
 	}
-	return slices.SortedFunc(maps.Values(totals), r.compare)
+	var all []S
+	for _, s := range totals {
+		all = append(all, s)
+	}
+	return r.sorted(all)
 }
 
 // SetUnhosted replaces the queues of other kinds that the host of a kind has measured.
@@ -124,8 +127,7 @@ func (r *Registry[S]) Unhosted() (all []S) {
 	for _, queues := range r.unhosted {
 		all = append(all, queues...)
 	}
-	slices.SortFunc(all, r.compare)
-	return slices.CompactFunc(all, func(a, b S) bool { return r.compare(a, b) == 0 })
+	return slices.CompactFunc(r.sorted(all), func(a, b S) bool { return r.kind(a) == r.kind(b) })
 }
 
 func (r *Registry[S]) load() []entry[S] {
@@ -134,4 +136,9 @@ func (r *Registry[S]) load() []entry[S] {
 	return r.entries
 }
 
-func (r *Registry[S]) compare(a, b S) int { return strings.Compare(r.kind(a), r.kind(b)) }
+// sorted sorts statistics by kind. Every package that uses a membership.Cluster would compile the generic
+// sorts of package slices again.
+func (r *Registry[S]) sorted(all []S) []S {
+	sort.SliceStable(all, func(i, j int) bool { return r.kind(all[i]) < r.kind(all[j]) })
+	return all
+}

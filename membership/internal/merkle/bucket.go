@@ -1,12 +1,16 @@
 package merkle
 
-import "slices"
+import (
+	"slices"
+	"sort"
+)
 
 // SetBucket replaces the items of a bucket. It ignores items that belong to other buckets,
 // and all but the first of those with the same key.
 func (m *Map[V]) SetBucket(at uint8, items []V) {
 	bucket := slices.DeleteFunc(slices.Clone(items), func(v V) bool { return BucketOf(v.Key()) != at })
-	slices.SortStableFunc(bucket, Compare)
+	// Every package that uses a membership.Cluster would compile the generic sort of package slices again.
+	sort.SliceStable(bucket, func(i, j int) bool { return Compare(bucket[i], bucket[j]) < 0 })
 	bucket = slices.CompactFunc(bucket, func(a, b V) bool { return a.Key() == b.Key() })
 	b, i := at/Fanout, at%Fanout
 	root, branch := &node[*node[[]V]]{}, &node[[]V]{}
