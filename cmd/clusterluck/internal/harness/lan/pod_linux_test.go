@@ -36,7 +36,7 @@ type podSpec struct {
 	Load             bool // it sends requests once it has joined
 	Leave            bool // it leaves the ring before it closes
 	Pool             bool // it serves and sends through pools, and also casts
-	Producer         bool // it sends only casts, one at a time
+	CastSize         int  // if positive, it sends only casts of that many bytes, one at a time
 }
 
 // A tally counts requests by their outcome. A process prints its own when it exits.
@@ -103,8 +103,8 @@ func runPod(spec podSpec) error {
 		}
 		fmt.Println("ready")
 		switch {
-		case spec.Producer:
-			produce(running, node, outcomes)
+		case spec.CastSize > 0:
+			produce(running, node, spec.CastSize, outcomes)
 		case spec.Pool:
 			sendLoad(running, func(n int) { requestPool(node, n, outcomes) })
 		default:
@@ -244,8 +244,8 @@ func requestPool(node *membership.Cluster, n int, outcomes *tally) {
 }
 
 // produce casts without a deadline until running ends. It prints the duration of a cast that was blocked.
-func produce(running context.Context, node *membership.Cluster, outcomes *tally) {
-	padding := make([]byte, 60<<10) // so that the buffers of a worker that is paused fill up
+func produce(running context.Context, node *membership.Cluster, size int, outcomes *tally) {
+	padding := make([]byte, size)
 	for tick := time.Tick(10 * time.Millisecond); running.Err() == nil; <-tick {
 		began := time.Now()
 		outcomes.add("casts")

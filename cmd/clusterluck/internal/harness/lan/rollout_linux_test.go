@@ -60,7 +60,7 @@ func testRollouts(t *testing.T, pool bool, restarts map[string]restart) {
 			}
 			clients := []*pod{d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: pool})}
 			if pool {
-				clients = append(clients, d.startProducer())
+				clients = append(clients, d.startProducer(1<<10))
 			}
 			d.awaitOneRing()
 
@@ -91,7 +91,7 @@ func TestRolloutsOfAPoolOutlastAPausedWorker(t *testing.T) {
 	for i := range 3 {
 		d.members = append(d.members, d.start(d.newHost(), podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Pool: true}))
 	}
-	producer := d.startProducer()
+	producer := d.startProducer(60 << 10) // so that the buffers of the paused worker fill up
 	d.awaitOneRing()
 	<-time.After(time.Second) // the producer obtains its permits
 
@@ -214,8 +214,8 @@ func (d *deployment) start(h *lan.Host, spec podSpec) *pod {
 	return p
 }
 
-func (d *deployment) startProducer() *pod {
-	return d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: true, Producer: true})
+func (d *deployment) startProducer(castSize int) *pod {
+	return d.start(d.newHost(), podSpec{Client: true, Join: d.addrs(), Load: true, Pool: true, CastSize: castSize})
 }
 
 // stop stops a pod gracefully, and collects its tally and its warnings.
