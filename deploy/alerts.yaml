@@ -54,7 +54,7 @@ groups:
       - alert: ClusterluckServerDead
         expr: clusterluck_server_dead == 1
         annotations:
-          summary: "Server {{ $labels.server }} at {{ $labels.instance }} has crashed and was not restarted, so its share of a pool's requests fails."
+          summary: "Server {{ $labels.server }} at {{ $labels.instance }} has crashed or is not running, so its share of a pool's requests fails."
           runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckserverdead
 
       # The loss alerts have no delay, so that one burst fires them. A counter's series can

@@ -4,7 +4,6 @@ package membership
 
 import (
 	"context"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/hosts"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -17,8 +16,7 @@ func (c *Cluster) initHosts() {
 		ID: c.cfg.ID, Life: c.life, Log: c.log, ProbeInterval: c.cfg.Profile.period(),
 		Hosts: c.entities.Hosts, Peers: c.peers, Out: c.Out, Updated: c.Updated,
 		Pools: hosts.Pools{
-			Served: c.servedPools, Drain: c.drainPools, Resume: c.resumePools,
-			Offered: func() []string { return c.pools.ledger.Offered(time.Now()) },
+			Served: c.servedPools, Offered: c.offeredPools, Drain: c.drainPools, Resume: c.resumePools,
 		},
 	})
 }

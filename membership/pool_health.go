@@ -34,12 +34,15 @@ type PoolHealth struct {
 	// Failing lists the pools that are empty, and on which a request of this node has failed for that
 	// reason within the last minute.
 	Failing []string `json:"failing,omitempty"`
-	// DeadServers lists the servers that have crashed permanently, and fail the node's share of a pool:
-	// each has refused a request within the last minute, or has the name of one of the node's pools.
-	// Like CrashedServers, it is empty unless the node is in a pool.
+	// DeadServers lists the servers that are not running, and fail the node's share of a pool: each has
+	// refused a pool's request within the last minute, or has crashed permanently and has the name of one
+	// of the node's pools. It is empty unless the node is in a pool.
 	DeadServers []string `json:"dead_servers,omitempty"`
-	// CrashedServers lists the other servers that have crashed permanently.
+	// CrashedServers lists the other servers that have crashed permanently, if the node is in a pool or
+	// would be without a drain.
 	CrashedServers []string `json:"crashed_servers,omitempty"`
+	// Broken lists the pools whose requests are known to need one of DeadServers.
+	Broken []string `json:"broken,omitempty"`
 }
 
 func (h PoolHealth) isZero() bool {
@@ -47,31 +50,60 @@ func (h PoolHealth) isZero() bool {
 }
 
 // PoolHealth returns the state of this node's pools, and of those to which it sends. It works on clients too.
-func (c *Cluster) PoolHealth() PoolHealth {
+func (c *Cluster) PoolHealth() (h PoolHealth) {
 	now, registered := time.Now(), c.pools.ledger.Registered()
-	h := PoolHealth{Drain: c.pools.drain.state()}
 	for _, name := range c.pools.emptyPools.recent(now) {
 		if c.Pool(name).Ring().Len() == 0 {
 			h.Failing = append(h.Failing, name)
 		}
 	}
-	if h.Drain != "" {
-		h.Drained = registered
+	slices.Sort(h.Failing)
+
+	// The drain of a node without pools concerns only its entities.
+	if state := c.pools.drain.state(); state == Draining || state == Drained && len(registered) > 0 {
+		h.Drain, h.Drained = state, registered
 	}
-	if len(registered) == 0 || c.pools.ledger.Withdrawn() || c.Out() {
+	if len(registered) == 0 || c.Out() {
 		return h
 	}
 
-	dead, refusedLocally := c.kernel.Stats().Dead, c.pools.missingServers.recent(now)
-	for _, name := range slices.Sorted(maps.Keys(dead)) {
-		refuses := now.Sub(dead[name]) < failureWindow || slices.Contains(refusedLocally, name)
-		if refuses || slices.Contains(registered, name) {
-			h.DeadServers = append(h.DeadServers, name)
-		} else {
-			h.CrashedServers = append(h.CrashedServers, name)
-		}
+	crashed := c.kernel.Stats().Dead
+	switch {
+	case h.Drain != "": // the servers fail no request now, but would after a resume
+		h.CrashedServers = slices.Sorted(maps.Keys(crashed))
+	case !c.pools.ledger.Withdrawn():
+		h.DeadServers, h.CrashedServers, h.Broken = judgeServers(now, registered, crashed, c.missingServers(now))
 	}
 	return h
+}
+
+// judgeServers returns the fields of a [PoolHealth] that concern the servers of a member of the given
+// pools. crashed is [transport.Stats.Dead].
+func judgeServers(now time.Time, pools []string, crashed map[string]time.Time, missing []missingServer) (dead, idle, broken []string) {
+	for _, m := range missing {
+		dead, broken = append(dead, m.Server), append(broken, m.Pool)
+	}
+	for name, refused := range crashed {
+		switch {
+		case slices.Contains(pools, name):
+			dead, broken = append(dead, name), append(broken, name)
+		case now.Sub(refused) < failureWindow: // the sender may be too old to report that
+			dead = append(dead, name)
+		case !slices.Contains(dead, name):
+			idle = append(idle, name)
+		}
+	}
+
+	for _, names := range [][]string{dead, idle, broken} {
+		slices.Sort(names)
+	}
+	return slices.Compact(dead), idle, slices.Compact(broken)
+}
+
+// offeredPools returns the pools whose requests the node serves now.
+func (c *Cluster) offeredPools() []string {
+	broken := c.PoolHealth().Broken
+	return slices.DeleteFunc(c.pools.ledger.Offered(time.Now()), func(pool string) bool { return slices.Contains(broken, pool) })
 }
 
 // PoolHealth calls [Cluster.PoolHealth] on the remote node. A node of a version before 1.0 may reject the
@@ -80,10 +112,10 @@ func (o Operator) PoolHealth(ctx context.Context) (PoolHealth, error) {
 	return genserver.Call[PoolHealth](ctx, o.Kernel, o.ref(), cmdPoolHealth, struct{}{})
 }
 
-// drainsPools reports whether the remote node's release can be told to drain its pools.
-func (o Operator) drainsPools(ctx context.Context) (bool, error) {
+// knowsPools reports whether the remote node's release can drain its pools, and report their health.
+func (o Operator) knowsPools(ctx context.Context) (bool, error) {
 	_, err := o.PoolHealth(ctx)
-	if errors.Is(err, transport.ErrNoHandler) {
+	if errors.Is(err, transport.ErrNoHandler) || errors.Is(err, transport.ErrDenied) { // the answer to an observer
 		return false, nil
 	}
 	return err == nil, err
@@ -93,41 +125,48 @@ const (
 	// failureWindow is the time for which a failed request is reported.
 	failureWindow = time.Minute
 
-	// failuresMax limits the names in a recentFailures, because a program may generate them.
+	// failuresMax limits the subjects of a recentFailures, because a program may generate them.
 	failuresMax = 100
 )
 
-// recentFailures holds the names of pools or servers for which requests have failed. The zero value is
+// recentFailures holds the subjects, such as pools, for which requests have failed. The zero value is
 // empty. It is safe for concurrent use.
-type recentFailures struct {
+type recentFailures[K comparable] struct {
 	mu   sync.Mutex
-	last map[string]time.Time
+	last map[K]time.Time
 }
 
-// add records a failure, unless too many other names have failed recently.
-func (f *recentFailures) add(now time.Time, name string) {
+// renew records a failure. It does not, and reports false, if the subject's record is younger than
+// interval, or if too many other subjects have failed recently.
+func (f *recentFailures[K]) renew(now time.Time, subject K, interval time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.last == nil {
-		f.last = make(map[string]time.Time)
+		f.last = make(map[K]time.Time)
 	}
-	if _, listed := f.last[name]; !listed {
+
+	last, listed := f.last[subject]
+	if listed && now.Sub(last) < interval {
+		return false
+	}
+	if !listed {
 		f.expireLocked(now)
 		if len(f.last) >= failuresMax {
-			return
+			return false
 		}
 	}
-	f.last[name] = now
+	f.last[subject] = now
+	return true
 }
 
-// recent returns the sorted names that have failed within failureWindow.
-func (f *recentFailures) recent(now time.Time) []string {
+// recent returns the subjects that have failed within failureWindow, in no particular order.
+func (f *recentFailures[K]) recent(now time.Time) []K {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.expireLocked(now)
-	return slices.Sorted(maps.Keys(f.last))
+	return slices.Collect(maps.Keys(f.last))
 }
 
-func (f *recentFailures) expireLocked(now time.Time) {
-	maps.DeleteFunc(f.last, func(_ string, at time.Time) bool { return now.Sub(at) >= failureWindow })
+func (f *recentFailures[K]) expireLocked(now time.Time) {
+	maps.DeleteFunc(f.last, func(_ K, at time.Time) bool { return now.Sub(at) >= failureWindow })
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/clusterluck/clusterluck/membership/internal/hosts"
 )
 
 // An operatorDrain is the state of [Operator.Drain] on a node's pools. The zero value is no drain.
@@ -23,8 +25,6 @@ type drainRun struct {
 	finished   atomic.Bool
 	background sync.Once
 }
-
-var errResumed = errors.New("the drain was undone")
 
 func (d *operatorDrain) state() DrainState {
 	switch run := d.current.Load(); {
@@ -69,12 +69,13 @@ func (c *Cluster) drainPools(ctx context.Context) error {
 	return nil
 }
 
-// beginPoolDrain returns the current drain, which it starts if necessary. That is nil if the node has no pools.
+// beginPoolDrain returns the current drain, which it starts if necessary. A node without pools has nothing
+// to finish, but needs a drain too, because it may register later.
 func (c *Cluster) beginPoolDrain() (*drainRun, error) {
 	d := &c.pools.drain
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if run := d.current.Load(); run != nil || len(c.pools.ledger.Registered()) == 0 {
+	if run := d.current.Load(); run != nil {
 		return run, nil
 	}
 
@@ -82,6 +83,7 @@ func (c *Cluster) beginPoolDrain() (*drainRun, error) {
 		return nil, err
 	}
 	run := new(drainRun)
+	run.finished.Store(len(c.pools.ledger.Registered()) == 0)
 	run.ctx, run.undo = context.WithCancelCause(c.life)
 	d.current.Store(run)
 	return run, nil
@@ -100,8 +102,10 @@ func (c *Cluster) resumePools() error {
 	if err := c.setPoolsDrained(false); err != nil {
 		return err
 	}
-	c.log.Info("resuming the pools for an operator")
-	run.undo(errResumed)
+	if len(c.pools.ledger.Registered()) > 0 {
+		c.log.Info("resuming the pools for an operator")
+	}
+	run.undo(hosts.ErrResumed)
 	d.current.Store(nil)
 	return nil
 }

@@ -7,7 +7,7 @@ var (
 	mPoolShare   = gauge("pool_owned_ratio", "Fraction of a pool's keys that this node owns.", "pool")
 	mPoolDrained = gauge("pool_drained", "1 if an operator's drain keeps this node out of a pool.", "pool")
 	mPoolFailing = gauge("pool_failing", "1 if a pool is empty, and a request of this node has failed for that reason within a minute.", "pool")
-	mServerDead  = gauge("server_dead", "1 if a GenServer has crashed permanently, and fails this node's share of a pool's requests.", "server")
+	mServerDead  = gauge("server_dead", "1 if a GenServer has crashed permanently or is not running, and fails this node's share of a pool's requests.", "server")
 )
 
 // poolGauges holds the values of one label. Those of several pools are added up only under the label other.

@@ -38,7 +38,7 @@ func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
 	for _, text := range []string{"mail-1 is drained", "Server images on images-", "Pool retired has no live member"} {
 		b.until(fmt.Sprintf(problems+`.some(text => text.startsWith(%q))`, text), time.Minute)
 	}
-	b.until(`/1\sserving, 1\swith\sa\scrashed/.test(`+row("images")+`) && /1\sdrained/.test(`+row(mail)+`)`, time.Minute)
+	b.until(`/1\sserving, 1\swith\sa\sdead/.test(`+row("images")+`) && /1\sdrained/.test(`+row(mail)+`)`, time.Minute)
 	if evaluate[bool](b, `document.querySelector('main i') !== null`) {
 		t.Error("the name of a pool has injected an element")
 	}

@@ -134,9 +134,23 @@ func TestCheckNamesADeadServerAndAllowsItsRestart(t *testing.T) {
 
 		script(t, nodes[2], cli.ExitDegraded, "check", "server mail on "+dead+" has crashed")
 		script(t, nodes[2], cli.ExitDegraded, "check -o ndjson", `"degraded":true`, `"dead_servers":["mail"]`)
-		script(t, nodes[2], cli.ExitOK, "servers "+dead, "were not restarted: mail")
+		script(t, nodes[2], cli.ExitOK, "servers "+dead, "are not running: mail")
 		script(t, nodes[2], cli.ExitOK, "check --restart "+dead, dead+" can restart now")
-		script(t, nodes[2], cli.ExitDegraded, "check --restart "+other, "without a crashed server")
-		script(t, nodes[2], cli.ExitOK, "drain "+dead+"\ncheck")
+		script(t, nodes[2], cli.ExitDegraded, "check --restart "+other, "that is known to work")
+		script(t, nodes[2], cli.ExitFailed, "drain "+other, `last member of pool "mail"`)
+		script(t, nodes[2], cli.ExitOK, "drain "+dead+"\ncheck", "server mail on "+dead+" has crashed and was not restarted")
+		script(t, nodes[2], cli.ExitOK, "drain --undo "+dead, "fail until you restart it: mail")
+	})
+}
+
+func TestRestartIsJudgedForEachPool(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		servePool(t, "mail", nodes[:2]...)
+		dead, _ := nodes[2].Pool("mail").Ring().Owner("bad")
+		servePool(t, "images", nodes[map[string]int{"a": 0, "b": 1}[dead]])
+		_, _ = callPool(nodes[2], "mail", "bad")
+
+		script(t, nodes[2], cli.ExitDegraded, "check --restart "+dead, dead+" is the only member of pool images")
 	})
 }

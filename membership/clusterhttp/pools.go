@@ -125,7 +125,7 @@ func (p *pool) remedy() string {
 	return "start a worker, or correct the pool's name"
 }
 
-// checkServers reports the servers that have crashed permanently on the members of pools.
+// checkServers reports the servers that are not running on the members of pools.
 func (d *diagnosis) checkServers(reports []memberReport) {
 	dead, crashed := make(map[string][]string), make(map[string][]string)
 	for _, r := range reports {
@@ -139,18 +139,18 @@ func (d *diagnosis) checkServers(reports []memberReport) {
 
 	add := func(problem, severity string, nodes map[string][]string, detail string) {
 		for _, name := range slices.Sorted(maps.Keys(nodes)) {
-			text := "Server " + safeLine(name) + " on " + list(nodes[name]) + " has crashed and was not restarted" + detail
+			text := "Server " + safeLine(name) + " on " + list(nodes[name]) + detail
 			d.problems = append(d.problems, Problem{Type: problem, Severity: severity, Nodes: nodes[name], Text: text})
 		}
 	}
-	add("dead-server", critical, dead, ", so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
-	add("crashed-server", notice, crashed, "; it has had no request in the last minute")
+	add("dead-server", critical, dead, " has crashed or is not running, so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
+	add("crashed-server", notice, crashed, " has crashed and was not restarted; it has no requests now, but restart the process before it gets some")
 
 	if len(dead) > 0 {
 		nodes := slices.Concat(slices.Collect(maps.Values(dead))...)
 		slices.Sort(nodes)
 		servers := namesPhrase("server", slices.Sorted(maps.Keys(dead)))
-		d.sentences = append(d.sentences, "The "+servers.does("has", "have")+" crashed on "+d.subject(slices.Compact(nodes)).name+".")
+		d.sentences = append(d.sentences, "The "+servers.does("is", "are")+" not running on "+d.subject(slices.Compact(nodes)).name+".")
 	}
 }
 

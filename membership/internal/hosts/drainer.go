@@ -40,7 +40,7 @@ type Node struct {
 type Pools struct {
 	// Served returns the pools that a drain would take the node out of.
 	Served func() []string
-	// Offered returns those among them in which it takes requests now. A departure suspends that.
+	// Offered returns those among them whose requests it serves now. A departure or a dead server ends that.
 	Offered func() []string
 	// Drain takes the node out of its pools until Resume, and waits for their work.
 	Drain func(context.Context) error
@@ -66,6 +66,9 @@ type HoldRequest struct {
 // the node learns of its removal first.
 const holdGrace = 10
 
+// ErrResumed is the error of a drain that an operator has undone before it finished.
+var ErrResumed = errors.New("the drain was undone")
+
 // A Drainer drains and resumes the hosts of the local node, for operators and for departures.
 // It is safe for concurrent use.
 type Drainer struct {
@@ -73,6 +76,8 @@ type Drainer struct {
 
 	// The numbers of operators' drains that wait for offers, and that are past that. See [Offer].
 	deciding, draining atomic.Int32
+
+	resumes atomic.Int64 // counts the calls of Resume that have taken effect
 
 	mu    sync.Mutex        // also held while hosts resume
 	holds map[uint64]func() // by ID; each function ends its hold, and waits for that
@@ -100,6 +105,7 @@ func (d *Drainer) Drain(ctx context.Context, q DrainRequest) error {
 	defer d.draining.Add(-1)
 	d.mu.Lock()
 	clear(d.held) // this drain outlasts the holds
+	resumes := d.resumes.Load()
 	d.mu.Unlock()
 
 	// The pools come first, because their handlers may call entities.
@@ -107,11 +113,19 @@ func (d *Drainer) Drain(ctx context.Context, q DrainRequest) error {
 		d.node.Log.Info("draining the pools for an operator")
 	}
 	poolErr := d.node.Pools.Drain(ctx)
+	if d.resumes.Load() != resumes {
+		return fmt.Errorf("membership: drain: %w", ErrResumed)
+	}
+
 	hosts := d.node.Hosts()
 	if len(hosts) > 0 {
 		d.node.Log.Info("draining the entity hosts for an operator")
 	}
-	if err := errors.Join(poolErr, drainAll(ctx, hosts)); err != nil {
+	hostErr := drainAll(ctx, hosts)
+	if poolErr != nil && hostErr != nil {
+		return fmt.Errorf("membership: %w; %w", poolErr, hostErr)
+	}
+	if err := errors.Join(poolErr, hostErr); err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
 	return nil
@@ -152,6 +166,7 @@ func (d *Drainer) Resume(ctx context.Context) error {
 	if len(d.holds) > 0 {
 		return fmt.Errorf("membership: resume: %w", effect.ErrLeaving)
 	}
+	d.resumes.Add(1)
 	hosts := d.node.Hosts()
 	if len(hosts) > 0 {
 		d.node.Log.Info("resuming the entity hosts for an operator")

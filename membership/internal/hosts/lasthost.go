@@ -190,11 +190,11 @@ func CheckOlderHost(ctx context.Context, p Peers, id string) error {
 func lastHostError(id string, groups []group, silent []string) error {
 	var reasons []string
 	for _, g := range groups {
-		role := "host of kind"
+		format := "node %q is the last host of kind %q that is not draining"
 		if g.pool {
-			role = "member of pool"
+			format = "node %q is the last member of pool %q, apart from any that is draining or has a dead server"
 		}
-		reasons = append(reasons, fmt.Sprintf("node %q is the last %s %q that is not draining", id, role, g.name))
+		reasons = append(reasons, fmt.Sprintf(format, id, g.name))
 	}
 	switch {
 	case len(silent) == 1:

@@ -85,6 +85,18 @@ func (p *permit) use(server string) (Ticket, string) {
 	return p.ticket(), ref
 }
 
+// PoolsOf returns the pools under whose valid permits requests were sent to a server of a member.
+func (w *Wallet) PoolsOf(member, server string) (pools []string) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for pool, p := range w.permits[member] {
+		if p.valid() && p.refs[server] != "" {
+			pools = append(pools, pool)
+		}
+	}
+	return pools
+}
+
 // Valid reports whether the grant under which a request was sent still holds.
 func (w *Wallet) Valid(t Ticket) bool {
 	w.mu.RLock()

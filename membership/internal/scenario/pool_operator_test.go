@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,11 +89,12 @@ func TestOperatorsDrainContinuesAfterItsDeadline(t *testing.T) {
 	})
 }
 
-// An olderKernel hides the event that a release without an operator's drain of pools lacks.
+// An olderKernel hides the event that a release without an operator's drain of pools lacks, and its census.
 type olderKernel struct{ *transport.Kernel }
 
 func (k olderKernel) Call(ctx context.Context, node, server string, m transport.Message) (transport.Answer, error) {
 	m.Body = bytes.Replace(m.Body, []byte("pool-health"), []byte("no-such-one"), 1)
+	m.Body = bytes.Replace(m.Body, []byte("census"), []byte("hidden"), 1)
 	return k.Kernel.Call(ctx, node, server, m)
 }
 
@@ -101,6 +103,17 @@ func TestDrainOfAnOlderNodeSaysThatItStillServes(t *testing.T) {
 		err := membership.Operator{Kernel: olderKernel{w.Node("n2").Kernel()}, Node: "n1"}.Drain(w.Context())
 		if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), `still serves ["worker"]`) {
 			w.Errorf("Drain = %v, want ErrUnsupported with the pool", err)
+		}
+	})
+}
+
+// Such a node's own census would omit the health of pools.
+func TestCensusThroughAnOlderNodeHasThePools(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		w.ok("drain", operatorOf(w.Node("n2")).Drain(w.Context()))
+		census, err := membership.Operator{Kernel: olderKernel{w.Node("n2").Kernel()}, Node: "n1"}.Census(w.Context())
+		if err != nil || len(census) != 1 || census[0].Pools.Drain != membership.Drained {
+			w.Errorf("Census = %+v, %v, want the drain of n2", census, err)
 		}
 	})
 }
@@ -144,12 +157,12 @@ func TestDeadServerIsReportedWhileItRefusesRequests(t *testing.T) {
 			send()
 			w.wantHealth("n1", membership.PoolHealth{CrashedServers: names})
 			send()
-			w.wantHealth("n1", membership.PoolHealth{DeadServers: names})
+			w.wantHealth("n1", membership.PoolHealth{DeadServers: names, Broken: []string{worker}})
 			elapse(time.Minute)
 			w.wantHealth("n1", membership.PoolHealth{CrashedServers: names})
 
 			w.ok("register", n1.Pool("fragile").Register(w.Context()))
-			w.wantHealth("n1", membership.PoolHealth{DeadServers: names})
+			w.wantHealth("n1", membership.PoolHealth{DeadServers: names, Broken: names})
 			w.ok("drain", errors.Join(n1.Pool("fragile").Drain(w.Context()), n1.Pool(worker).Drain(w.Context())))
 			w.wantHealth("n1", membership.PoolHealth{})
 
@@ -157,10 +170,101 @@ func TestDeadServerIsReportedWhileItRefusesRequests(t *testing.T) {
 			server, err := genserver.Start(n1.Kernel(), "fragile", fragile)
 			w.ok("start", err)
 			w.ok("stop", server.Stop(w.Context()))
-			send()
 			w.wantHealth("n1", membership.PoolHealth{})
 		})
 	}
+}
+
+func TestServerThatAPoolNeedsIsDeadEvenWithoutACrash(t *testing.T) {
+	request := membership.KeyCall{Server: "absent", Event: "panic"}
+	for name, send := range map[string]func(context.Context, *membership.Pool){
+		"call": func(ctx context.Context, p *membership.Pool) { _, _ = membership.CallPool[int](ctx, p, request) },
+		"cast": func(ctx context.Context, p *membership.Pool) { _ = p.Cast(ctx, request) },
+	} {
+		for _, sender := range []string{"n1", "web"} {
+			t.Run(name+" from "+sender, func(t *testing.T) {
+				pooled(t, 1, noDisk, func(w *world, _ *audience) {
+					_, _ = genserver.Call[int](w.Context(), w.Node(sender).Kernel(), "absent@n1", "panic", 0)
+					elapse(time.Second)
+					w.wantHealth("n1", membership.PoolHealth{}) // no pool has needed it
+
+					for range 30 { // longer than one report lasts
+						send(w.Context(), w.Node(sender).Pool(worker))
+						elapse(5 * time.Second)
+						w.wantHealth("n1", membership.PoolHealth{DeadServers: []string{"absent"}, Broken: []string{worker}})
+					}
+
+					server, err := genserver.Start(w.Node("n1").Kernel(), "absent", fragile)
+					w.ok("start", err)
+					defer server.Kill()
+					w.wantHealth("n1", membership.PoolHealth{})
+				})
+			})
+		}
+	}
+}
+
+func TestDrainDoesNotCountOnAMemberWithADeadServer(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		n1, pool := w.Node("n1"), w.Node("web").Pool(worker)
+		_, err := genserver.Start(n1.Kernel(), "fragile", fragile)
+		w.ok("start", err)
+		for range 2 {
+			_, _ = membership.CallPool[int](w.Context(), pool, membership.KeyCall{Key: keyOf(pool, "n1"), Server: "fragile", Event: "panic"})
+			elapse(time.Second)
+		}
+
+		if err := operatorOf(w.Node("n2")).Drain(w.Context()); !errors.Is(err, membership.ErrLastHost) {
+			w.Errorf("the drain of the last working member = %v, want ErrLastHost", err)
+		}
+		w.ok("drain", operatorOf(n1).Drain(w.Context()))
+		w.wantHealth("n1", membership.PoolHealth{Drain: membership.Drained, Drained: []string{worker}, CrashedServers: []string{"fragile"}})
+	})
+}
+
+// idleHost is a host of entities that only records whether it is drained.
+func idleHost(drained *atomic.Bool) membership.EntityHost {
+	return membership.EntityHost{
+		Stats:  func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: drained.Load()} },
+		Drain:  func(context.Context) error { drained.Store(true); return nil },
+		Resume: func(context.Context) error { drained.Store(false); return nil },
+	}
+}
+
+func TestUndoneDrainLeavesTheEntitiesAlone(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		var drained atomic.Bool
+		n1 := w.Node("n1")
+		defer n1.RegisterEntityHost(idleHost(&drained))()
+		o := membership.Operator{Kernel: n1.Kernel(), Node: "n1", AllowLastHost: true}
+		slow := membership.KeyCall{Key: keyOf(n1.Pool(worker), "n1"), Server: worker, Event: "forward", Value: 3 * time.Second}
+		w.ok("cast", w.Node("web").Pool(worker).Cast(w.Context(), slow))
+
+		time.AfterFunc(time.Second, func() { _ = o.Resume(w.Context()) })
+		if err := o.Drain(w.Context()); err == nil || drained.Load() {
+			w.Errorf("Drain = %v, and the host is drained: %t", err, drained.Load())
+		}
+		elapse(3 * time.Second) // the cast finishes
+	})
+}
+
+func TestDrainedNodeStaysOutOfItsFirstPool(t *testing.T) {
+	pooled(t, 2, noDisk, func(w *world, _ *audience) {
+		var drained atomic.Bool
+		n1 := w.Node("n1")
+		defer n1.RegisterEntityHost(idleHost(&drained))()
+		o := membership.Operator{Kernel: n1.Kernel(), Node: "n1", AllowLastHost: true}
+		w.ok("drain by the program", n1.Pool(worker).Drain(w.Context()))
+		w.ok("drain", o.Drain(w.Context()))
+		w.wantHealth("n1", membership.PoolHealth{})
+
+		w.ok("register", n1.Pool(worker).Register(w.Context()))
+		w.wantHealth("n1", membership.PoolHealth{Drain: membership.Drained, Drained: []string{worker}})
+		w.ok("resume", o.Resume(w.Context()))
+		if !n1.Pool(worker).Ring().Has("n1") {
+			w.Error("n1 has not joined the pool")
+		}
+	})
 }
 
 // Six panics at once exceed a supervisor's limit. The servers that it then stops have not crashed, but are dead too.

@@ -114,23 +114,46 @@ func PoolHealthOf(ctx context.Context, o membership.Operator, s membership.State
 	return o.PoolHealth(ctx)
 }
 
-// poolRisks returns the pools that would have no working member without the given one.
-func (c Census) poolRisks(node string, members []membership.Member) (risks []string) {
-	works := func(id string) bool {
-		return !slices.ContainsFunc(c, func(m membership.MemberEntities) bool { return m.Node == id && len(m.Pools.DeadServers) > 0 })
+// A fitness is how well a member is known to serve a pool.
+type fitness int
+
+const (
+	broken   fitness = iota
+	doubtful         // it has a server that is not running, which the pool may need
+	fit
+)
+
+// fitnessOf returns the fitness for a pool of a member with the health h.
+func fitnessOf(h membership.PoolHealth, pool string) fitness {
+	switch {
+	case slices.Contains(h.Broken, pool):
+		return broken
+	case len(h.DeadServers)+len(h.CrashedServers) > 0:
+		return doubtful
 	}
+	return fit
+}
+
+// poolRisks returns the pools that no other member serves as well as the given one. So a fault that all
+// members share does not hold up the restarts that repair it.
+func (c Census) poolRisks(node string, members []membership.Member) (risks []string) {
+	health := make(map[string]membership.PoolHealth)
+	for _, m := range c {
+		health[m.Node] = m.Pools
+	}
+
 	for _, g := range Pools(members) {
-		// The restart of a member whose server has crashed is the repair.
-		if !slices.Contains(g.Members, node) || !works(node) {
+		own := fitnessOf(health[node], g.Name)
+		replaces := func(id string) bool { return id != node && fitnessOf(health[id], g.Name) >= own }
+		if !slices.Contains(g.Members, node) || own == broken || slices.ContainsFunc(g.Members, replaces) {
 			continue
 		}
-		replaced := slices.ContainsFunc(g.Members, func(id string) bool { return id != node && works(id) })
-		switch {
-		case len(g.Members) == 1:
-			risks = append(risks, fmt.Sprintf("%s is the only member of pool %s", cli.Safe(node), cli.Line(g.Name)))
-		case !replaced:
-			risks = append(risks, fmt.Sprintf("%s is the only member of pool %s without a crashed server", cli.Safe(node), cli.Line(g.Name)))
+
+		risk := fmt.Sprintf("%s is the only member of pool %s", cli.Safe(node), cli.Line(g.Name))
+		if len(g.Members) > 1 {
+			risk += " that is known to work"
 		}
+		risks = append(risks, risk)
 	}
 	return risks
 }

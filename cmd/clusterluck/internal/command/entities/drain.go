@@ -68,14 +68,14 @@ pools. Stop such a node in the way that makes its program drain, usually with SI
 // drain drains or resumes a node, and prints the result. The JSON form is that of entities.
 func drain(ctx context.Context, e *app.Env, o membership.Operator, state membership.State, undo bool, format cli.Format) error {
 	// A drain lists the pools that it affects, so they are read after it has begun, or before it is undone.
-	var pools []string
+	var health membership.PoolHealth
 	var err error
 	if undo {
-		if pools, err = drainedPools(ctx, o); err == nil {
+		if health, err = poolHealth(ctx, o); err == nil {
 			err = o.Resume(ctx)
 		}
 	} else if err = o.Drain(ctx); err == nil {
-		pools, err = drainedPools(ctx, o)
+		health, err = poolHealth(ctx, o)
 	}
 	if errors.Is(err, membership.ErrLastHost) {
 		// This client makes the refusal for an older node, and the message should not differ.
@@ -88,24 +88,27 @@ func drain(ctx context.Context, e *app.Env, o membership.Operator, state members
 	if err != nil {
 		return err
 	}
+	if undo && len(health.Drained) > 0 && len(health.CrashedServers) > 0 {
+		e.Note("requests for these crashed servers of %s fail until you restart it: %s", cli.Safe(state.ID), report.List(health.CrashedServers))
+	}
+
 	kinds, err := report.EntitiesOf(ctx, o, state)
 	if err != nil {
 		return err
 	}
 	return format.Answer(e.Stdout, append([]membership.EntityStats{}, kinds...), func(w io.Writer) error {
-		_, err := fmt.Fprintln(w, cli.Safe(state.ID), describeDrain(undo, state.EntityKinds > 0, pools))
+		_, err := fmt.Fprintln(w, cli.Safe(state.ID), describeDrain(undo, state.EntityKinds > 0, health.Drained))
 		return err
 	})
 }
 
-// drainedPools returns the pools that a drain keeps a node out of.
-func drainedPools(ctx context.Context, o membership.Operator) ([]string, error) {
+// poolHealth returns the current health of a node's pools.
+func poolHealth(ctx context.Context, o membership.Operator) (membership.PoolHealth, error) {
 	state, err := o.State(ctx)
 	if err != nil {
-		return nil, err
+		return membership.PoolHealth{}, err
 	}
-	health, err := report.PoolHealthOf(ctx, o, state)
-	return health.Drained, err
+	return report.PoolHealthOf(ctx, o, state)
 }
 
 // describeDrain returns the result of a drain or of its end, as the predicate of a sentence.
@@ -130,6 +133,8 @@ func describeDrain(undo, entities bool, pools []string) string {
 	}
 
 	switch {
+	case len(effects) == 0 && undo:
+		return "is not drained, and hosts no entities"
 	case len(effects) == 0:
 		return "hosts no entities"
 	case undo:

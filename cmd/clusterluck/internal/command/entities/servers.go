@@ -45,7 +45,7 @@ without running a handler. The row $KIND/* sums up the entities of a kind, witho
 					return err
 				}
 				if dead := slices.Concat(health.DeadServers, health.CrashedServers); len(dead) > 0 {
-					e.Note("not listed, because they have crashed and were not restarted: %s", report.List(dead))
+					e.Note("not listed, because they have crashed or are not running: %s", report.List(dead))
 				}
 				servers = append(report.KindServers(state, kinds), servers...)
 				return format.Answer(e.Stdout, servers, func(w io.Writer) error {

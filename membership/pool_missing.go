@@ -1,0 +1,86 @@
+package membership
+
+// A member cannot tell a pool's request from any other, and its senders may be clients, which no tool
+// queries. So a sender tells a member when that lacks the server of a pool's request.
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// missingEvent is the event of the gossip server that takes a missingServer. An older release rejects it.
+const missingEvent = "missing-server"
+
+// missingInterval is the least time between two equal reports. It is well below failureWindow.
+const missingInterval = 10 * time.Second
+
+// A missingServer is a server for whose lack a member has refused a request of a pool.
+type missingServer struct {
+	Pool   string `cbor:"pool"`
+	Server string `cbor:"server"`
+}
+
+// A missingReport is a missingServer that this node has reported.
+type missingReport struct {
+	missingServer
+	member string
+}
+
+// reportMissing tells a member that it has refused a request. It does not block.
+func (c *Cluster) reportMissing(member string, m missingServer) {
+	if strings.HasPrefix(m.Server, "$") { // such servers start on demand
+		return
+	}
+	if member == c.cfg.ID {
+		c.noteMissing(m)
+		return
+	}
+	if !c.pools.reported.renew(time.Now(), missingReport{m, member}, missingInterval) {
+		return
+	}
+
+	// An older release would log a cast that it has no handler for.
+	report := genserver.Message{Ref: gossipName + "@" + member, Event: missingEvent, Value: m, Urgent: true}
+	go func() { _, _ = genserver.Do[struct{}](c.life, c.kernel, report) }()
+}
+
+// reportDroppedCasts calls reportMissing for the pools through which the casts of a Dropped event were sent.
+func (c *Cluster) reportDroppedCasts(e transport.Event) {
+	if e.Reason != "no-server" {
+		return
+	}
+	for _, pool := range c.pools.wallet.PoolsOf(e.Node, e.Server) {
+		c.reportMissing(e.Node, missingServer{Pool: pool, Server: e.Server})
+	}
+}
+
+func (c *Cluster) handleMissing(_ context.Context, from genserver.From, m missingServer) (struct{}, error) {
+	if from.Role() != transport.RoleNode {
+		return struct{}{}, transport.ErrDenied
+	}
+	c.noteMissing(m)
+	return struct{}{}, nil
+}
+
+// noteMissing records a report, unless it is mistaken: a handler may have returned the error of another server.
+func (c *Cluster) noteMissing(m missingServer) {
+	if c.stillMissing(m) {
+		c.pools.missing.renew(time.Now(), m, 0)
+	}
+}
+
+// stillMissing reports whether the node is registered in the pool, and lacks the server.
+func (c *Cluster) stillMissing(m missingServer) bool {
+	_, running := c.kernel.Lookup(m.Server)
+	return !running && c.pools.ledger.IsRegistered(m.Pool)
+}
+
+// missingServers returns the recent reports that still hold.
+func (c *Cluster) missingServers(now time.Time) []missingServer {
+	return slices.DeleteFunc(c.pools.missing.recent(now), func(m missingServer) bool { return !c.stillMissing(m) })
+}
