@@ -6,19 +6,31 @@
 package nodeconf
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 )
 
-// Advertise converts the value of --advertise to a Config.Advertise. Without a port it
-// uses port 0, which stands for the listening port.
+// Advertise converts the value of --advertise to a Config.Advertise. The host may be a subnet.
+// Without a port it uses port 0, which stands for the listening port.
 func Advertise(text string) (string, error) {
 	if text == "" {
 		return "", nil
 	}
+	if discovery.IsSubnet(text) {
+		subnet, err := discovery.ParseSubnet(text)
+		if err != nil {
+			return "", err
+		}
+		subnet.Port = cmp.Or(subnet.Port, "0")
+		return subnet.String(), nil
+	}
+
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port = strings.Trim(text, "[]"), "0"
@@ -26,7 +38,7 @@ func Advertise(text string) (string, error) {
 	_, notIP := netip.ParseAddr(host)
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || notIP != nil && strings.ContainsAny(host, ":/@, ") {
-		return "", fmt.Errorf("%s: want a host or host:port, such as 10.0.0.7:7022", text)
+		return "", fmt.Errorf("%s: want a host or host:port, such as 10.0.0.7:7022, or a subnet, such as 10.0.9.0/24", text)
 	}
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
 }

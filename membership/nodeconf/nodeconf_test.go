@@ -21,6 +21,23 @@ func TestSeedsOfMeet(t *testing.T) {
 	}
 }
 
+func TestAdvertise(t *testing.T) {
+	for text, want := range map[string]string{
+		"db.example":       "db.example:0",
+		"[::1]:7022":       "[::1]:7022",
+		"10.0.9.0/24":      "10.0.9.0/24:0",
+		"10.0.9.0/24:7022": "10.0.9.0/24:7022",
+		"fdaa::/16":        "[fdaa::/16]:0",
+		"[fdaa::/16]:7022": "[fdaa::/16]:7022",
+		"10.0.9.0/33":      "",
+		"db.example/24":    "",
+	} {
+		if got, err := Advertise(text); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q is %q with error %v, want %q", text, got, err, want)
+		}
+	}
+}
+
 // FuzzParseSecrets checks that no secret is blank, a comment or more than one line, and that
 // each occurs in the file.
 func FuzzParseSecrets(f *testing.F) {

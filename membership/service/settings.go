@@ -15,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
@@ -157,11 +158,17 @@ func (s *settings) addr() string {
 func (s *settings) replicaAddrs(c *membership.Config, defaultHost func() string) []string {
 	c.Advertise = cmp.Or(c.Advertise, value(s, "advertise", "", nodeconf.Advertise))
 	host, port := s.hostPort()
+	forwarded := c.Advertise != "" && !strings.HasSuffix(c.Advertise, ":0") // to a port that must not change
+	if subnet, err := discovery.ParseSubnet(c.Advertise); err == nil {
+		// The others will dial an address of this machine, which may not be that of the default route.
+		host = cmp.Or(host, subnet.Prefix.String())
+		forwarded = forwarded && subnet.Port != ""
+	}
 	if host == "" {
 		host = defaultHost()
 	}
+
 	addrs := []string{net.JoinHostPort(host, cmp.Or(port, defaultPort))}
-	forwarded := c.Advertise != "" && !strings.HasSuffix(c.Advertise, ":0") // to a port that must not change
 	if port == "" && !forwarded {
 		addrs = append(addrs, net.JoinHostPort(host, "0"))
 	}
@@ -172,6 +179,13 @@ func (s *settings) replicaAddrs(c *membership.Config, defaultHost func() string)
 func (s *settings) hostPort() (host, port string) {
 	port, from := s.text("port"), "port"
 	for _, flag := range []string{"hostname", "host"} {
+		if text := s.text(flag); discovery.IsSubnet(text) {
+			if _, err := discovery.ParseSubnet(text); err != nil {
+				s.check(flag, err)
+				continue
+			}
+		}
+
 		h, p, err := net.SplitHostPort(s.text(flag))
 		switch {
 		case err != nil:

@@ -1,5 +1,5 @@
 // Package discovery finds the addresses of a node's seeds: literal addresses, DNS names and
-// SRV records.
+// SRV records. It also finds the node's own address: see [Here] and [Subnet].
 //
 // A [Finder] looks up each seed independently, so that one slow name does not delay the
 // others. While the node lacks members it repeats the lookups with exponential backoff.

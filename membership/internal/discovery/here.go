@@ -26,6 +26,7 @@ func Here(listens string) string {
 // A localAddr is an address of a network interface.
 type localAddr struct {
 	ip    netip.Addr // without a zone
+	bits  int        // the length of its mask
 	name  string     // of the interface
 	flags net.Flags
 }
@@ -62,7 +63,7 @@ func localAddrs() (addrs []localAddr) {
 		list, _ := i.Addrs()
 		for _, a := range list {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				addrs = append(addrs, localAddr{prefix.Addr().Unmap(), i.Name, i.Flags})
+				addrs = append(addrs, localAddr{ip: prefix.Addr().Unmap(), bits: prefix.Bits(), name: i.Name, flags: i.Flags})
 			}
 		}
 	}

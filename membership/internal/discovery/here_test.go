@@ -17,7 +17,7 @@ func TestHereKeepsExplicitHosts(t *testing.T) {
 func TestChoose(t *testing.T) {
 	const up = net.FlagUp | net.FlagRunning
 	on := func(name, ip string, flags net.Flags) localAddr {
-		return localAddr{netip.MustParseAddr(ip), name, flags}
+		return localAddr{ip: netip.MustParseAddr(ip), name: name, flags: flags}
 	}
 	var (
 		lo        = on("lo", "127.0.0.1", up|net.FlagLoopback)

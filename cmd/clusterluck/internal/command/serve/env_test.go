@@ -77,12 +77,14 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 		"meet=b@10.0.0.8:1,dns+srv:db evict-after=5m readmit=true forget-after=1h leave-on-exit=true",
 		"http=off", "http-token-file=TOKEN log-format=json", "cookie-file=COOKIES", "key=short allow-weak-cookie=true", "insecure=true",
 		"evict-quorum=2", "evict-side=quorum evict-quorum=3", "evict-side=oldest", "evict-side=any", "evict-side=majority",
+		"host=10.0.9.0/24 advertise=fdaa::/16", "host=[fdaa::/16]:9 advertise=10.0.9.0/24:9", "hostname=fdaa::/16 port=9",
 
 		"! evict-side=lease", "! evict-side=quorum", "! evict-quorum=-1", "! evict-side=any evict-quorum=2",
 		"! host=a:1 port=2", "! host=a:1 hostname=b:2", "! host=:1", "! port=65536", "! advertise=a/b", "! weight=x", "! layout=x",
 		"! replicas=1 pfactor=3", "! evict-after=-1s", "! forget-after=-1s", "! readmit=yes", "! log-format=xml", "! http-token-file=COOKIES",
 		"! cookie-file=EMPTY", "! key=k cookie-file=COOKIES", "! insecure=1 key=k", "! insecure=1 cookie-file=COOKIES",
 		"! key=clk1-admin-0123456789abcdef", "! tls-ca=EMPTY", "! tls-cert=EMPTY", "! tls-key=EMPTY",
+		"! host=10.0.9.0/33", "! host=fdaa::/16:7022", "! advertise=10.0.9/24", "! host=10.0.9.0/24:1 port=2",
 	} {
 		t.Run(line, func(t *testing.T) {
 			line, invalid := strings.CutPrefix(line, "!")

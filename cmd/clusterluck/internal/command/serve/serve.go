@@ -66,8 +66,8 @@ func NewServeCommand(e *app.Env) *cobra.Command {
 func (s *serveFlags) register(f *pflag.FlagSet) {
 	s.all = f
 	f.String("id", "", "node ID, unique in its cluster (default --instance, or the host name)")
-	f.String("host", "", "`host[:port]` to listen on (default --hostname and --port)")
-	f.String("advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
+	f.String("host", "", "`host[:port]` to listen on; a subnet, such as 10.0.9.0/24, selects this machine's address in it (default --hostname and --port)")
+	f.String("advertise", "", "`host[:port]` that other nodes dial; the host may be a subnet, as in --host (default --host and --port; for a wildcard host, the address of the default route)")
 	f.String("ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
 	f.String("layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
 	replicas := f.Int("replicas", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
@@ -154,7 +154,7 @@ func explain(c membership.Config, err error) error {
 	case cli.IsAddrInUse(err):
 		return cli.Usagef("%s is in use, perhaps by another node: choose a different --port", c.Addr)
 	case errors.As(err, &address):
-		return cli.Usagef("%w: set --host to an address of this machine", err)
+		return cli.Usagef("%w: set --host to an address of this machine, or to its subnet", err)
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EROFS):
 		return cli.Usagef("--data-dir: %w", err)
 	case errors.Is(err, membership.ErrConfig), errors.Is(err, transport.ErrConfig):
