@@ -10,13 +10,15 @@ import (
 	"os"
 	"slices"
 	"unicode/utf16"
+
+	"github.com/clusterluck/clusterluck/internal/denied"
 )
 
 // readFile returns a file of at most limit MiB. Its errors are of type *fs.PathError.
 func readFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, explain(err)
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, int64(limit)<<20+1))
@@ -24,6 +26,21 @@ func readFile(path string, limit int) ([]byte, error) {
 		err = &fs.PathError{Op: "read", Path: path, Err: fmt.Errorf("size exceeds the limit of %d MiB", limit)}
 	}
 	return data, err
+}
+
+// explain adds the cause to an error of package os about a file that the process may not use, or about
+// a link whose target is missing, as when the cookie of a container is not mounted.
+func explain(err error) error {
+	file, ok := errors.AsType[*fs.PathError](err)
+	if !ok {
+		return err
+	}
+	cause := denied.Explain(file.Path, file.Err)
+	target, notLink := os.Readlink(file.Path)
+	if notLink == nil && errors.Is(cause, fs.ErrNotExist) {
+		cause = fmt.Errorf("%w (it is a link to %s)", cause, target)
+	}
+	return &fs.PathError{Op: file.Op, Path: file.Path, Err: cause}
 }
 
 // decode converts UTF-16 with a byte order mark, which Windows PowerShell writes, to UTF-8. It

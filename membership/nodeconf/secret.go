@@ -72,13 +72,13 @@ func DefaultCookieFile() (string, error) {
 // it changes nothing and reports false.
 func CreateCookie(path string) (created bool, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return false, err
+		return false, explain(err)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return false, nil
 	} else if err != nil {
-		return false, err
+		return false, explain(err)
 	}
 	_, err = f.WriteString(transport.NewCookie() + "\n")
 	err = errors.Join(err, f.Close())

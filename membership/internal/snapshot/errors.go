@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"github.com/clusterluck/clusterluck/internal/denied"
 )
 
 // Errors that errors.Is finds in an [Error].
@@ -63,6 +66,10 @@ func failed(op, path string, err error) *Error {
 	case errors.Is(err, ErrHeld):
 		e.Help = "stop that process, or give this node a directory of its own"
 	case errors.Is(err, fs.ErrPermission):
+		if op == "replace" || op == "remove" {
+			path = filepath.Dir(path) // the file's own mode does not matter
+		}
+		e.Err = denied.Explain(path, err)
 		e.Help = "grant this process's user read and write access, or give this node another directory"
 	case errors.As(err, &version):
 		e.Help = "run the version that wrote it, or remove the directory to start as a new node"

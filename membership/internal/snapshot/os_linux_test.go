@@ -2,6 +2,7 @@ package snapshot_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,7 +76,8 @@ func TestUnwritableDirectory(t *testing.T) {
 			{filepath.Join(dir, "new"), "create " + filepath.Join(dir, "new")},
 		} {
 			_, _, err := snapshot.Open(tt.dir, snapshot.OS{})
-			want := tt.want + ": permission denied; grant this process's user read and write access, or give this node another directory"
+			want := fmt.Sprintf("%[1]s: permission denied (this process runs as user %[3]d and group %[4]d; %[2]s has owner %[3]d, group %[4]d and mode 0555); "+
+				"grant this process's user read and write access, or give this node another directory", tt.want, dir, os.Geteuid(), os.Getegid())
 			if !errors.Is(err, fs.ErrPermission) || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("error %v, want %s", err, want)
 			}

@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
@@ -259,7 +258,7 @@ type guarded struct {
 
 func (d guarded) check(path string) error {
 	if filepath.ToSlash(path) == d.path {
-		return &fs.PathError{Op: "open", Path: path, Err: syscall.EACCES}
+		return &fs.PathError{Op: "open", Path: path, Err: fs.ErrPermission}
 	}
 	return nil
 }

@@ -17,6 +17,8 @@ func ReadCookie(path string) (string, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
+	case errors.Is(err, fs.ErrPermission):
+		return "", cli.Usagef("cookie: %w", err)
 	case err != nil:
 		return "", cli.Usagef("cookie: %w; clusterluck cookie new generates a cookie", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/internal/denied"
 )
 
 // A web is the HTTP listener of a node, and its token.
@@ -47,7 +48,8 @@ func listen(e *app.Env, s *serveFlags, token string) (*web, error) {
 }
 
 // keepToken writes a token to a file that only this user can read, and returns its path.
-func keepToken(dir, token string) (path string, err error) {
+func keepToken(dataDir, token string) (path string, err error) {
+	dir := dataDir
 	if dir == "" {
 		if dir, err = settings.Dir(); err != nil {
 			return "", cli.Usagef("--http: %w for the token: set --http-token-file or --data-dir", err)
@@ -60,10 +62,15 @@ func keepToken(dir, token string) (path string, err error) {
 			return err
 		})
 	}
-	if err != nil {
-		return "", cli.Usagef("--http: token: %w: set --http-token-file", err)
+
+	err = denied.Explain(dir, err)
+	switch {
+	case err == nil:
+		return path, nil
+	case dataDir != "": // the node could not save its state either, so a token file would not help
+		return "", cli.Usagef("--data-dir: %w", err)
 	}
-	return path, nil
+	return "", cli.Usagef("--http: token: %w: set --http-token-file", err)
 }
 
 // announce prints the URL of the page. It prints a token only if no file has it.

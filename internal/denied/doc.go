@@ -1,0 +1,5 @@
+// Package denied explains why the operating system has denied access to a file.
+//
+// In a container, the process's user often differs from the owner of a mounted file, and the image
+// has no shell with which to find that out.
+package denied
