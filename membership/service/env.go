@@ -11,7 +11,8 @@ import (
 // FromEnv returns the Config that the environment describes. Each flag of "clusterluck serve"
 // has a variable, such as CLUSTERLUCK_DATA_DIR for --data-dir, and Config.Node is the node that the
 // command would start. CLUSTERLUCK_SHUTDOWN_DELAY and CLUSTERLUCK_DRAIN_TIMEOUT set the fields of
-// those names; a delay of 0 disables it. FromEnv does not read the command's config file.
+// those names; a delay of 0 disables it. FromEnv does not read the command's config file,
+// and has no variable for --container, which selects the defaults of the command's image.
 //
 // The HTTP server has the defaults of [Config], not those of the command: its routes are below
 // /cluster, it generates no token, and it does not move to a free port.

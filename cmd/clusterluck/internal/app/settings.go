@@ -76,7 +76,7 @@ func Fill(f *settings.Finder, flags *pflag.FlagSet) error {
 	err := f.Fill(flags)
 	if err == nil {
 		err = cmp.Or(f.SplitPort(flags, "hostname"), f.SplitPort(flags, "host"),
-			f.Alias(flags, "replicas", "pfactor"), f.Alias(flags, "default-weight", "rfactor"))
+			f.Alias(flags, "replicas", "pfactor"), f.Alias(flags, "default-weight", "rfactor"), f.Container(flags))
 	}
 	if err != nil {
 		return cli.Usagef("%w", err)

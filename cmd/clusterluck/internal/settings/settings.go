@@ -106,6 +106,7 @@ type Origin string
 const (
 	FromCommandLine Origin = "command line"
 	FromDefault     Origin = "default"
+	FromContainer   Origin = "default of --container"
 )
 
 // Rank returns the precedence of an origin, from 0 for a default to 3 for the command line.
@@ -115,7 +116,7 @@ func (o Origin) Rank() int {
 		return 3
 	case strings.HasPrefix(string(o), "CLUSTERLUCK_"):
 		return 2
-	case o == FromDefault || o == "":
+	case o == FromDefault || o == FromContainer || o == "":
 		return 0
 	}
 	return 1

@@ -35,6 +35,10 @@ const serveLong = `serve runs a node until it is interrupted. By default it list
 the host name as its ID, and generates a cookie in the user's config directory, where the
 other commands find it.
 
+--container, which the image passes, changes four defaults, to --host 0.0.0.0,
+--http 0.0.0.0:7080, --data-dir /data and --cookie-file /run/secrets/cookie. Flags, variables
+and the config file override them.
+
 A cookie file holds one cookie per line: the node dials with the first and accepts all.
 Lines that start with # are comments. SIGHUP reloads the cookie file and the TLS files.
 SIGTERM and Ctrl-C shut the node down gracefully: it keeps its place in the ring, and
@@ -62,9 +66,10 @@ func NewServeCommand(e *app.Env) *cobra.Command {
 	return cmd
 }
 
-// register defines the flags, which package service interprets.
+// register defines the flags. Package service interprets them, after package settings has applied --container.
 func (s *serveFlags) register(f *pflag.FlagSet) {
 	s.all = f
+	f.Bool("container", false, "use the defaults of a container: listen on all addresses, with the state in /data and the cookie in /run/secrets/cookie")
 	f.String("id", "", "node ID, unique in its cluster (default --instance, or the host name)")
 	f.String("host", "", "`host[:port]` to listen on; a subnet, such as 10.0.9.0/24, selects this machine's address in it (default --hostname and --port)")
 	f.String("advertise", "", "`host[:port]` that other nodes dial; the host may be a subnet, as in --host (default --host and --port; for a wildcard host, the address of the default route)")
