@@ -41,7 +41,7 @@ groups:
         expr: clusterluck_members_unreachable > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them."
+          summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them. If their addresses are on the wrong network, advertise a subnet."
           runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmemberunreachable
 
       # Each gauge stays 1 for a minute after a request has failed, so these need no delay. A rollout fails

@@ -19,7 +19,7 @@ const addrCheckEvery = 5
 func (c *Cluster) checkAddrs(ctx context.Context) {
 	if _, port, err := net.SplitHostPort(c.addr); c.cfg.Network == nil {
 		if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
-			c.logQueue.Logger().Warn("advertised address is not host:port; other nodes may be unable to dial it", "addr", c.addr)
+			c.logQueue.Logger().Warn("advertised address is not host:port; other nodes may be unable to dial it", "addr", c.addr, "remedy", addrcheck.Remedy)
 		}
 	}
 	checker := addrcheck.New(c.kernel, c.addr, c.logQueue.Logger())
@@ -34,9 +34,39 @@ func (c *Cluster) checkAddrs(ctx context.Context) {
 		v := c.view.Load()
 		if v != searched { // the search costs O(members)
 			checker.FindShared(v.aliveAddrs(c.cfg.ID))
+			c.checkLoopback(ctx, v)
 			searched = v
 		}
 		checker.DialMembers(ctx, v.aliveAddr)
+	}
+}
+
+// watchLoopback starts the check for a member that listens on loopback by mistake. The kernel must be
+// listening. Selected reports whether a subnet has selected the advertised address.
+func (c *Cluster) watchLoopback(selected bool) {
+	if c.cfg.Logger == nil || c.cfg.Client || c.cfg.Network != nil {
+		return
+	}
+	listens := c.cfg.Addr
+	if c.cfg.Advertise == "" {
+		listens = c.kernel.Addr() // with its name resolved
+	}
+
+	machine := addrcheck.Machine{Addrs: net.InterfaceAddrs, Lookup: net.DefaultResolver.LookupNetIP}
+	c.loopback = addrcheck.NewLoopback(listens, machine, c.logQueue.Logger())
+	if selected {
+		c.loopback.CheckSelected(c.addr)
+	}
+}
+
+// checkLoopback checks the members' addresses in place of the seeds. A node does not dial a seed that
+// is a live member, so one that has restored its ring may never dial any.
+func (c *Cluster) checkLoopback(ctx context.Context, v *view) {
+	if c.loopback == nil || !c.seeds.HasSeeds() {
+		return
+	}
+	for _, addr := range v.aliveAddrs(c.cfg.ID) {
+		c.loopback.CheckSeed(ctx, addr)
 	}
 }
 

@@ -140,6 +140,7 @@ func TestBadAdvertisedAddressesAreLogged(t *testing.T) {
 				elapse(5 * time.Minute)
 				log.wantLogged(t, "advertises this node's address", tt.shared)
 				log.wantLogged(t, "cannot be dialed", tt.undialable)
+				log.wantLogged(t, "a subnet such as", tt.shared+tt.undialable)
 				if after, _ := a.Kernel().Peer("b"); !after.Since.Equal(before.Since) {
 					t.Error("the check replaced the link")
 				}

@@ -221,7 +221,7 @@ func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 		}
 		w.ok("close", first.Close())
 		for _, tt := range []struct{ id, ring, dir, want string }{
-			{"b", "r", taken, `belongs to node "a"`},
+			{"b", "r", taken, `belongs to node "a", not "b"; to keep that ID, set --id, CLUSTERLUCK_ID or Config.ID to "a"`},
 			{"a", "s", taken, `belongs to ring "r"`},
 			{"a", "r", belowFile(t), syscall.ENOTDIR.Error()},
 			{"a", "r", readOnly(t), "give this node another directory"},

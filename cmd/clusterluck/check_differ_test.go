@@ -58,6 +58,7 @@ func TestCheckReportsDifferences(t *testing.T) {
 			"4 of 4 members responded; different ring: d; some members cannot reach each other",
 			"d differs: it has not received this change: a set the weight of b to 9, 30s ago",
 			"d differs: it has a change that a and others lack: d removed c, 30s ago",
+			"CLUSTERLUCK_ADVERTISE to a subnet",
 		} {
 			if !strings.Contains(out, text) {
 				t.Errorf("the output of check lacks %q:\n%s", text, out)

@@ -441,7 +441,7 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 				extra := splitRole{"extra", "report"}
 				s.noNetwork = false
 				s.start(extra)
-				s.run(cli.ExitDegraded, "check", "@extra:7022 uses this database, but cannot be reached")
+				s.run(cli.ExitDegraded, "check", "@extra:7022 uses this database, but cannot be reached", "CLUSTERLUCK_ADVERTISE to a subnet")
 				s.running[extra].Close()
 				s.run(cli.ExitOK, "check")
 

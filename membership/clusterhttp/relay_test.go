@@ -25,7 +25,7 @@ func TestPageShowsBrokenPaths(t *testing.T) {
 			t.Fatal(err)
 		}
 		for path, wants := range map[string][]string{
-			"/ui":             {"This node reaches n2 only through n3 and cannot reach n4.", "<td>relayed by n3</td>"},
+			"/ui":             {"This node reaches n2 only through n3 and cannot reach n4.", "CLUSTERLUCK_ADVERTISE to a subnet", "<td>relayed by n3</td>"},
 			"/api/v1/state":   {`"via":"n3"`, `"unreachable":true`, `"trouble":true`},
 			"/api/v1/history": {"the connection to n2 is relayed by n3", "n4 is alive, but this node cannot connect to it"},
 		} {

@@ -28,7 +28,7 @@ func (f *fleet) wantAdvice(warning string) {
 		if !strings.Contains(line, warning) {
 			continue
 		}
-		for _, setting := range []string{"CLUSTERLUCK_HOST", "CLUSTERLUCK_ADVERTISE", "CLUSTERLUCK_NO_NETWORK"} {
+		for _, setting := range []string{"CLUSTERLUCK_HOST to a subnet", "CLUSTERLUCK_ADVERTISE", "CLUSTERLUCK_NO_NETWORK"} {
 			if !strings.Contains(line, setting) {
 				f.Errorf("the warning does not name %s: %s", setting, line)
 			}

@@ -1,4 +1,4 @@
-// Package addrcheck warns about advertised addresses that do not lead to their members.
+// Package addrcheck warns about addresses at which other nodes cannot dial a member.
 //
 // The failure detector misses those for as long as the member's own outgoing links stay up.
 package addrcheck
@@ -11,6 +11,10 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 )
+
+// Remedy is the attribute "remedy" of each warning about an advertised address.
+const Remedy = "give each node a reachable address in --advertise, CLUSTERLUCK_ADVERTISE or Config.Advertise; " +
+	"a subnet such as 10.0.9.0/24 selects each node's own"
 
 // tries is the number of checks in a row that an address must fail before it is reported.
 const tries = 3
@@ -49,7 +53,7 @@ func (c *Checker) FindShared(members iter.Seq2[string, string]) {
 		}
 		shared[id] = true
 		if !c.shared[id] {
-			c.log.Warn("member advertises this node's address; give each node its own advertised address", "member", id, "addr", addr)
+			c.log.Warn("member advertises this node's address; give each node its own advertised address", "member", id, "addr", addr, "remedy", Remedy)
 		}
 	}
 	c.shared = shared
@@ -85,7 +89,7 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 		case err == nil:
 			n = tries
 		case n == tries:
-			c.log.Warn("member cannot be dialed at its advertised address", "member", p.ID, "addr", addr, "err", err)
+			c.log.Warn("member cannot be dialed at its advertised address", "member", p.ID, "addr", addr, "err", err, "remedy", Remedy)
 		}
 		failures[claim] = n
 	}

@@ -153,7 +153,11 @@ func (r *checkReply) replicaNotes() (lines []string) {
 
 func (r storeCheck) write(w io.Writer) error {
 	lines := []string{fmt.Sprintf("the database shows %d of %s running", len(r.Running), cli.Count(len(r.Nodes), "registered replica"))}
-	lines = slices.Concat(lines, r.replicaNotes(), r.Notes())
+	lines = append(lines, r.replicaNotes()...)
+	if len(r.UnreachableReplicas) > 0 {
+		lines = append(lines, addrAdvice)
+	}
+	lines = append(lines, r.Notes()...)
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
 }
