@@ -36,6 +36,9 @@ func TestSecretsStayOutOfImagesAndCommits(t *testing.T) {
 	}
 	for _, file := range []string{"../.gitignore", "../.dockerignore"} {
 		patterns := strings.Fields(deployed(t, file))
+		if !slices.Contains(patterns, "/deploy/secrets/") {
+			t.Errorf("%s lets the secrets of compose.yaml through", file)
+		}
 		for _, m := range made {
 			if !slices.ContainsFunc(patterns, func(p string) bool { ok, _ := path.Match(p, "/"+m[1]); return ok }) {
 				t.Errorf("%s lets %s through", file, m[1])
@@ -69,9 +72,31 @@ func TestDeployFilesUseValidFlags(t *testing.T) {
 		if err == nil {
 			err = cmd.ParseFlags(flags)
 		}
+		if err == nil {
+			err = e.Accept(cmd) // applies --container
+		}
 		if err != nil || cmd.Name() != "serve" || cmd.Flags().NArg() > 0 || !cmd.Flags().Changed("data-dir") {
 			t.Errorf("%s: %q: %v", file, args, err)
 		}
+	}
+}
+
+// A rebuild after an edit must neither download nor compile the dependencies again.
+func TestImageBuildsKeepTheCachesOfGo(t *testing.T) {
+	builds := 0
+	for line := range strings.Lines(strings.ReplaceAll(deployed(t, "Dockerfile"), "\\\n", "")) {
+		if !strings.Contains(line, " go build ") {
+			continue
+		}
+		builds++
+		for _, cache := range []string{"/go/pkg/mod", "/root/.cache/go-build"} {
+			if !strings.Contains(line, "--mount=type=cache,target="+cache+" ") {
+				t.Errorf("this step does not keep %s: %s", cache, line)
+			}
+		}
+	}
+	if builds != 2 {
+		t.Errorf("the Dockerfile has %d builds, want 2", builds)
 	}
 }
 

@@ -1,4 +1,4 @@
-//go:build kubernetes && linux
+//go:build (kubernetes || containers) && linux
 
 package kubernetes_test
 
@@ -77,6 +77,7 @@ func newCluster(t *testing.T) *cluster {
 	c.must(os.Chmod(c.dir, 0o711)) // PostgreSQL does not run as root
 	c.must(syscall.Mount("proc", "/proc", "proc", 0, ""))
 	c.run("sh", "-ec", "ip link set lo up; ip link add pods address 02:00:00:00:00:01 type bridge; ip addr add "+gateway+"/24 dev pods; ip link set pods up")
+	t.Cleanup(func() { c.run("ip", "link", "del", "pods") })
 	return c
 }
 
@@ -132,16 +133,20 @@ type image struct {
 	root            string
 	User            string
 	Entrypoint, Cmd []string
+	Env             []string
 }
 
 // buildImages builds both targets of the Dockerfile. Nothing is pulled: the base image is a stand-in
-// that mounts this machine's /usr, Go and caches.
+// that has this machine's root certificates, and mounts its /usr, Go and caches.
 func (c *cluster) buildImages() map[string]image {
 	buildah := func(args ...string) string {
-		return c.run("buildah", append([]string{"--root", c.path("images"), "--runroot", c.path("run"), "--storage-driver=vfs"}, args...)...)
+		cmd := exec.Command("buildah", append([]string{"--root", c.path("images"), "--runroot", c.path("run"), "--storage-driver=vfs"}, args...)...)
+		cmd.Env = append(cmd.Environ(), "TMPDIR="+c.dir) // for the cache mounts
+		return c.output(cmd)
 	}
 	base := buildah("from", "scratch")
-	c.run("sh", "-ec", `cd "$0"; mkdir -m 1777 tmp; for d in bin lib lib64; do ln -s usr/$d; done`, buildah("mount", base))
+	c.run("sh", "-ec", `cd "$0"; mkdir -m 1777 tmp; for d in bin lib lib64; do ln -s usr/$d; done
+		cp --parents /etc/ssl/certs/ca-certificates.crt .`, buildah("mount", base))
 	buildah("config", "--env=PATH=/goroot/bin:/usr/bin", "--env=HOME=/tmp", "--env=GOMODCACHE=/mod", "--env=GOCACHE=/cache",
 		"--env=GOPROXY=off", "--env=GOFLAGS=-buildvcs=false", base)
 	buildah("commit", "-q", "--rm", base, "docker.io/library/golang:1.26")

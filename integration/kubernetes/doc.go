@@ -6,4 +6,8 @@
 // root in network, mount and process namespaces of its own, so it opens no port on the machine
 // and leaves no process behind. ".ci/run kubernetes" installs the programs that it needs on the
 // PATH: etcd, kube-apiserver, kube-controller-manager, kubectl, coredns, buildah and PostgreSQL.
+//
+// With the build tag containers, the package instead tries the images, deploy/compose.yaml and the
+// guide to Docker, under a stand-in for the engine. ".ci/run containers" installs the programs for
+// that: buildah, docker-compose and PostgreSQL.
 package kubernetes
