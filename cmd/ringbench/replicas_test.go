@@ -146,3 +146,22 @@ func BenchmarkPlanNewZone(b *testing.B) {
 		}
 	}
 }
+
+func TestPlanKeepsTheZonesThatItsTargetCannotList(t *testing.T) {
+	workFolder(t)
+	const status = "NODE  STATE  WEIGHT  OWNS\na  alive  3  25%\nb  alive  3  25%\nc  alive  3  25%\n"
+	const members = "NODE  STATE  WEIGHT  ZONE\na  alive  3  east\nb  alive  3  east\nc  alive  3  west\n"
+	writeFiles(t, map[string]string{
+		"before": members + "d  alive  3  west\n", "members": members, "status": status, "grown": status + "e  alive  3  25%\n",
+	})
+
+	want, _ := expect(t, 0, "plan --from before --to members --rf 2")
+	got, _ := expect(t, 0, "plan --from before --to status --rf 2")
+	figures := func(plan string) string { return plan[strings.Index(plan, "\n\n"):] }
+	if figures(got) != figures(want) {
+		t.Errorf("got\n%s\nwant the figures of\n%s", got, want)
+	}
+	if _, stderr := expect(t, 0, "plan --from before --to grown --rf 2"); !strings.Contains(stderr, "1 new node") {
+		t.Errorf("no warning names the node without a zone:\n%s", stderr)
+	}
+}

@@ -46,13 +46,22 @@ func zonesOf(f *result.File, nodes int) string {
 	return fmt.Sprintf("%d, whose sizes this result does not record", min(f.Settings.Zones, nodes))
 }
 
-// zonesMatter reports whether the zones of a run constrain its replicas.
-func zonesMatter(f *result.File) bool { return f.Settings.Zones > 1 && f.Settings.Replicas > 1 }
+// zonesMatter reports whether the zones of a run constrain its replicas, or may do so.
+func zonesMatter(f *result.File) bool {
+	unknown := slices.ContainsFunc(f.Settings.Clusters, func(c result.Cluster) bool { return c.ZonesUnknown })
+	return (f.Settings.Zones > 1 || unknown) && f.Settings.Replicas > 1
+}
 
 // ignoresZones reports whether the replicas of a row disregard the zones of its run. That makes
-// their load more even, so it must not be ranked beside that of the others.
+// their load more even and their lookup cheaper, so the row must not be ranked beside the others.
 func (s *sheet) ignoresZones(r *result.Row) bool {
-	return s.zoned && r != nil && ruleOf(r) == zones.RuleIgnore
+	if !s.zoned || r == nil {
+		return false
+	}
+	if a := algorithm(r.Algo); a != nil && r.Metric == s.top() {
+		return a.Rule == zones.RuleIgnore
+	}
+	return ruleOf(r) == zones.RuleIgnore
 }
 
 // contenders returns rows, with nil in place of those that ignore zones if another obeys them.

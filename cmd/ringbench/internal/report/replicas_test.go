@@ -54,6 +54,25 @@ func TestReplicaLoadThatIgnoresZonesIsNotBest(t *testing.T) {
 	}
 }
 
+func TestLookupThatIgnoresZonesIsNotBest(t *testing.T) {
+	rows := []result.Row{exact("ring", 7, "top3", "ns", 77), exact("rendezvous", 7, "top3", "ns", 55)}
+	if text := write(t, "md", run(rows)); !strings.Contains(text, "**55") {
+		t.Errorf("without zones, the fastest lookup is not marked:\n%s", text)
+	}
+	if text := write(t, "md", inZones(run(rows))); strings.Contains(text, "**55") {
+		t.Errorf("the lookup that ignores zones is marked:\n%s", text)
+	}
+}
+
+func TestUnknownZonesMayMatter(t *testing.T) {
+	f := run(replicated("ring", 1, 1.2, 1.2), replicated("rendezvous", 0, 1.01, 1.01))
+	f.Settings.Replicas, f.Settings.Zones = 3, 1
+	f.Settings.Clusters = []result.Cluster{{Nodes: 7, ZonesUnknown: true}}
+	if got := strings.Join(report.Words(f), "\n"); !strings.Contains(got, "Recommendation: ring") {
+		t.Errorf("want the algorithm that would obey zones:\n%s", got)
+	}
+}
+
 func TestEveryFormatShowsTheBasisOfReplicaFigures(t *testing.T) {
 	f := inZones(run(replicated("ring", 1, 1.2, 2.33), replicated("rendezvous", 0, 1.1, 1.04)))
 	for _, format := range []string{"table", "md", "html", "csv", "bench"} {

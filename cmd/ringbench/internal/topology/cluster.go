@@ -85,7 +85,7 @@ func (p *parser) clusterTable(text, command string, header line) error {
 	var points []vertex
 	previous := header.number
 	for l := range lines(text) {
-		cells := phrase.FindAllString(uncommented(l.text), -1)
+		cells := clusterCells(names, l.text)
 		if l.number <= header.number || len(cells) == 0 || belowTable(command, names, cells, l.number > previous+1) {
 			if l.number != header.number {
 				p.top.Skipped++
@@ -111,6 +111,16 @@ func (p *parser) clusterTable(text, command string, header line) error {
 		return p.points(points)
 	}
 	return p.fromCluster(c)
+}
+
+// clusterCells splits a line below a header with the given names. A last column POOLS is free text,
+// because the name of a pool may contain "#" or several spaces.
+func clusterCells(names []string, text string) []string {
+	cells := phrase.FindAllString(uncommented(text), -1)
+	if last := len(names) - 1; names[last] == "POOLS" && len(cells) >= last {
+		return phrase.FindAllString(text, len(names))
+	}
+	return cells
 }
 
 // belowTable reports whether a line is part of the notes or further tables that a command prints

@@ -67,6 +67,7 @@ func TestStatusIsReadAmongNotesAndOtherTables(t *testing.T) {
 		"a table below":            sentence + "\n" + statusTable + "\n" + pools,
 		"notes below":              sentence + "\n" + statusTable + "pool mail has no member\n\npools: cache (1)\n",
 		"notes above":              sentence + "pool mail has no member\npool cache has 1 member\n\n" + statusTable,
+		"odd names of pools":       strings.Replace(statusTable, "cache, mail", "#chan, two  spaces", 1),
 		"empty lines between rows": strings.ReplaceAll(statusTable, "\n", "\n\n"),
 		"JSON": `{"agree":true,"pools":[{"name":"cache","members":["a"]}],"pools_without_member":["mail"],
 			"members":[{"id":"a","weight":3,"pools":["cache"]},{"id":"b","weight":3}]}`,
