@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -53,12 +54,12 @@ func TestDownNodesStayInRing(t *testing.T) {
 		before := w.Node("n1").Ring()
 		w.Kill("n2")
 		w.WaitAgree()
-		elapse(time.Hour)
+		elapse(testenv.Size(10*time.Minute, time.Hour, time.Hour))
 		if after := w.Node("n1").Ring(); !after.Equal(before) {
 			t.Errorf("the ring changed from %v to %v", before.Weights(), after.Weights())
 		}
 		if took := w.since(func() { w.Restart("n2") }); took > time.Minute {
-			t.Errorf("after an hour it took %v until the node was back", took)
+			t.Errorf("it took %v until the node was back", took)
 		}
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -46,7 +47,7 @@ func TestLastHostDrainsOnlyIfAllowed(t *testing.T) {
 // mean that a drain was refused for no reason.
 func TestSimultaneousDrainsLeaveOneHost(t *testing.T) {
 	for _, ids := range [][]string{{"n1", "n2"}, {"n2", "n1"}, {"n1", "n2", "n3"}, {"n3", "n1", "n2"}} {
-		for stagger := time.Duration(0); stagger < 40*time.Millisecond; stagger += 3 * time.Millisecond {
+		for stagger := time.Duration(0); stagger < 40*time.Millisecond; stagger += testenv.Size[time.Duration](9, 3, 3) * time.Millisecond {
 			operated(t, func(w *world, at func(string) membership.Operator) {
 				var operators []membership.Operator
 				for _, id := range ids {

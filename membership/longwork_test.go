@@ -277,7 +277,7 @@ func TestRelayedWorkOutlastsGrowth(t *testing.T) {
 		w.relayed()
 		load := &longwork.Load{Length: 5 * time.Minute, Fail: func(err error) { w.Error(err) }}
 		load.Open(w.Node("n1").Kernel(), "n2")
-		(&swing{world: w, dice: rand.New(rand.NewPCG(1, 0))}).resize(28)
+		(&swing{world: w, dice: rand.New(rand.NewPCG(1, 0))}).resize(testenv.Size(18, 28, 28))
 		load.Stop()
 	})
 }
@@ -289,7 +289,7 @@ func TestForgottenConnectionsAreReplaced(t *testing.T) {
 	for _, tt := range []struct {
 		nodes   int
 		noRelay bool
-	}{{2, false}, {3, false}, {3, true}, {12, false}, {24, false}} {
+	}{{2, false}, {3, false}, {3, true}, {12, false}, {testenv.Size(18, 24, 24), false}} {
 		for _, busy := range []bool{true, false} { // on an idle link, only the probes notice
 			t.Run(fmt.Sprintf("%+v/busy=%t", tt, busy), func(t *testing.T) {
 				var links census

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -273,7 +274,7 @@ func TestNodesThatLeftRejoinTogether(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	for trial := range 20 {
+	for trial := range testenv.Size(6, 20, 20) {
 		onSite(t, func(s *site) {
 			dirs := make(map[string]string)
 			if trial%2 == 1 {

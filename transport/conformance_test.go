@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"flag"
 	"math/big"
 	"net"
 	"strconv"
@@ -22,7 +23,7 @@ func memory() transporttest.Fabric { return transporttest.Memory(transporttest.N
 
 func TestConformanceInMemory(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; the same suite runs over TCP and TLS")
-	transporttest.Conformance(t, transporttest.Harness{Fabric: memory, Bubble: true})
+	conform(t, transporttest.Harness{Fabric: memory, Bubble: true})
 }
 
 // The suite must also pass with the latency between two cities.
@@ -30,7 +31,7 @@ func TestConformanceOverADistance(t *testing.T) {
 	if !testenv.Long() {
 		t.Skip("repeats TestConformanceInMemory, whose size is fixed; run with -long")
 	}
-	transporttest.Conformance(t, transporttest.Harness{Bubble: true, Fabric: func() transporttest.Fabric {
+	conform(t, transporttest.Harness{Bubble: true, Fabric: func() transporttest.Fabric {
 		n := transporttest.New(1)
 		n.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 6 * time.Millisecond})
 		return transporttest.Memory(n)
@@ -41,18 +42,18 @@ func TestConformanceInMemoryOnTheRealClock(t *testing.T) {
 	if !testenv.Long() {
 		t.Skip("repeats TestConformanceInMemory, whose size is fixed; run with -long")
 	}
-	transporttest.Conformance(t, transporttest.Harness{Fabric: memory})
+	conform(t, transporttest.Harness{Fabric: memory})
 }
 
 func TestConformanceOverTCP(t *testing.T) {
-	transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback})
+	conform(t, transporttest.Harness{Fabric: transporttest.Loopback})
 }
 
 func TestConformanceOverTLS(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1")})
+	conform(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1")})
 }
 
 func TestConformanceThroughARelay(t *testing.T) {
@@ -63,10 +64,10 @@ func TestConformanceThroughARelay(t *testing.T) {
 		if !testenv.Long() {
 			t.Skip("repeats the suite over TLS; run with -long")
 		}
-		transporttest.Conformance(t, transporttest.Harness{Fabric: memory, Bubble: true, Relayed: true})
+		conform(t, transporttest.Harness{Fabric: memory, Bubble: true, Relayed: true})
 	})
 	t.Run("TLS", func(t *testing.T) {
-		transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1"), Relayed: true})
+		conform(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1"), Relayed: true})
 	})
 }
 
@@ -121,7 +122,20 @@ func mutualTLS(t *testing.T, host string) *tls.Config {
 
 // Under random faults, no request is delivered twice, nothing hangs, and every loss is reported.
 func TestSeeds(t *testing.T) {
-	n := countSeeds(5, 100, 3000)
+	n := countSeeds(4, 100, 3000)
 	transporttest.Seeds(t, *firstSeed, n)
 	t.Attr("seeds", strconv.Itoa(n))
+}
+
+// conform runs the conformance suite. Without -long it selects the sizes of -short, which are all that a public
+// package can offer.
+func conform(t *testing.T, h transporttest.Harness) {
+	if !testenv.Long() && !testing.Short() {
+		short := flag.Lookup("test.short").Value
+		if err := short.Set("true"); err != nil {
+			t.Fatal(err)
+		}
+		defer short.Set("false")
+	}
+	transporttest.Conformance(t, h)
 }

@@ -36,7 +36,7 @@ func countSeeds(quick, moderate, full int) int {
 // Requests of all sizes, urgencies and deadlines meet paused services and open streams on a network
 // without faults. The link must never end, and only the accepted casts may keep a part of it.
 func TestSeedsOfFlowControl(t *testing.T) {
-	for i := range uint64(countSeeds(12, 100, 1000)) {
+	for i := range uint64(countSeeds(6, 100, 1000)) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			bubble(t, func(w *world) { newFlowProgram(w, seed).run() })

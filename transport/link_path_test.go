@@ -239,6 +239,7 @@ func TestTransfersBesideCallsFillAFastNetwork(t *testing.T) {
 // goroutines run. So the limit on the delay applies to every trial, and that on the rate to the median.
 func TestTransfersInBothDirectionsShareTheDelay(t *testing.T) {
 	const rtt, bandwidth, trials = 200 * time.Millisecond, 2_000_000, 5
+	const least = 0.75 // share of the bandwidth
 	var shares []float64
 	for range trials {
 		distant(t, rtt, bandwidth, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
@@ -251,10 +252,13 @@ func TestTransfersInBothDirectionsShareTheDelay(t *testing.T) {
 			}
 			shares = append(shares, rate/bandwidth/2)
 		})
+		if len(shares) > trials/2 && slices.Min(shares) >= least && !testenv.Long() {
+			return // the other trials cannot lower the median below that
+		}
 	}
 	slices.Sort(shares)
-	if shares[trials/2] < 0.75 {
-		t.Errorf("the transfers use %.2f of the bandwidth, want a median of at least 0.75", shares)
+	if shares[trials/2] < least {
+		t.Errorf("the transfers use %.2f of the bandwidth, want a median of at least %v", shares, least)
 	}
 }
 

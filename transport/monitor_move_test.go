@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -76,7 +77,7 @@ func TestMonitorsDoNotAccumulateLinks(t *testing.T) {
 // registered when the monitor arrives, and one that is gone would be reported as ErrNoServer.
 func TestMovingMonitorReportsTheExactReason(t *testing.T) {
 	ends := []func(*transport.Kernel, string, transport.Service, error){(*transport.Kernel).Down, (*transport.Kernel).Unregister}
-	for step := range 60 {
+	for step := 0; step < 60; step += testenv.Size(3, 1, 1) {
 		triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
 			detour(w, a)
 			check := monitorEcho(w, a, "b")

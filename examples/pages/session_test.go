@@ -146,6 +146,9 @@ func (s *session) runGo(args ...string) string {
 	var stderr strings.Builder
 	cmd := exec.Command(cmp.Or(s.releaseGo, "go"), args...)
 	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, s.env, &stderr
+	if s.releaseGo == "" { // debug information takes half of the time of a link
+		cmd.Env = append(slices.Clip(s.env), "GOFLAGS="+os.Getenv("GOFLAGS")+" -ldflags=-s -gcflags=-dwarf=false")
+	}
 	out, err := cmd.Output()
 	if err != nil {
 		s.t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)

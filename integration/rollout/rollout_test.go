@@ -110,6 +110,7 @@ func (l ledger) verify(f *fleet) {
 type load struct {
 	fleet   *fleet
 	callers [2]caller
+	keys    int // of each caller
 	stop    func()
 }
 
@@ -119,12 +120,10 @@ type caller struct {
 	totals  ledger
 }
 
-const keysPerCaller = 16
-
 func startLoad(f *fleet) *load {
 	var stopped atomic.Bool
 	var running sync.WaitGroup
-	l := &load{fleet: f, stop: func() {
+	l := &load{fleet: f, keys: testenv.Size(4, 16, 16), stop: func() {
 		stopped.Store(true)
 		running.Wait()
 	}}
@@ -133,9 +132,9 @@ func startLoad(f *fleet) *load {
 		c.release.Store("original")
 		c.totals = make(ledger)
 		running.Go(func() {
-			pace := time.Tick(5 * time.Millisecond)
+			pace := time.Tick(testenv.Size[time.Duration](25, 5, 5) * time.Millisecond)
 			for n := 0; !stopped.Load() && !f.Failed(); n++ {
-				c.totals.record(f, c.release.Load().(string), fmt.Sprintf("busy%d-%d", i, n%keysPerCaller), n+1)
+				c.totals.record(f, c.release.Load().(string), fmt.Sprintf("busy%d-%d", i, n%l.keys), n+1)
 				c.calls.Add(1)
 				<-pace
 			}
@@ -157,7 +156,7 @@ func (l *load) rollOut(release string) {
 func (l *load) advance() {
 	for i := range l.callers {
 		calls := &l.callers[i].calls
-		want := calls.Load() + keysPerCaller + 1
+		want := calls.Load() + int64(l.keys) + 1
 		l.fleet.await("calls succeed", func() bool { return calls.Load() >= want })
 	}
 }

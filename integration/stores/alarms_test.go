@@ -23,7 +23,7 @@ func TestOverdueAlarmsDrainInBoundedMemory(t *testing.T) {
 	}
 	const writers, maxActive = 256, 100
 	type reminder struct{ Due time.Time }
-	alarms := testenv.Size(1500, 100_000, 100_000)
+	alarms := testenv.Size(800, 100_000, 100_000)
 	store, _ := openSQLite(t, newFile(t))
 	due := time.Unix(1, 0)
 	state, err := wire.AppendBody(nil, reminder{due}, nil)

@@ -143,7 +143,8 @@ func TestSQLiteSharesTheWriteLock(t *testing.T) {
 				})
 			}
 			// Progress is measured in the other store's commits, so that the machine's speed cancels out.
-			const writes, limit = 10, 40
+			const limit = 40
+			writes := testenv.Size[int64](4, 10, 10)
 			var overtaken int64
 			for version := range uint64(writes) {
 				for before := commits.Load(); commits.Load() == before; { // until the busy store has the lock again

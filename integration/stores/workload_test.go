@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -143,7 +144,7 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 	for range clientsPerHost {
 		r := random()
 		w.running.Go(func() {
-			for pause(life, time.Duration(r.IntN(200))*time.Millisecond) && !w.finished.Load() {
+			for pause(life, time.Duration(r.IntN(testenv.Size(500, 200, 200)))*time.Millisecond) && !w.finished.Load() {
 				key := fmt.Sprint(r.IntN(keys))
 				switch event := events[r.IntN(len(events))]; {
 				case event == opTransfer:

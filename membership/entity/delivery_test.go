@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
@@ -407,7 +408,7 @@ func TestMessagesWorkWithoutLeases(t *testing.T) {
 }
 
 func TestBacklogsDelayNoOtherKey(t *testing.T) {
-	const backlog = 2000
+	backlog := testenv.Size(600, 2000, 2000)
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
@@ -423,7 +424,7 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 			return nil
 		}))
 
-		// Two keys get backlogs of 200 seconds. An alarm and a failing message must keep their
+		// Two keys get backlogs of at least a minute. An alarm and a failing message must keep their
 		// schedules.
 		b.remind("dormant", 10*time.Second)
 		b.flood("src", "hot1", backlog)

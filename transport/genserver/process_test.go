@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 // loopback starts a node that listens on loopback.
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	os.Exit(m.Run())
+	testenv.Main(m)
 }
 
 // serve runs a node with a greeter server until standard input is closed.

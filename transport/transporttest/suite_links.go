@@ -115,7 +115,7 @@ func testRestarts(s *suite) {
 // goroutine fails the test. Otherwise goroutines and open files are counted.
 func testLeftovers(s *suite) {
 	connects, restarts := 1000, 200
-	if !s.harness.Bubble && (testing.Short() || s.harness.TLS != nil) {
+	if testing.Short() || !s.harness.Bubble && s.harness.TLS != nil {
 		connects, restarts = 100, 20
 	}
 	a := s.start("a", nil)

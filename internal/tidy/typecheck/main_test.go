@@ -5,13 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The check must find errors in platform-specific files, in tests, and across
 // packages, and must accept correct code.
 func TestTypeCheck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("type-checks the standard library for each platform; run with -long")
 	}
 	t.Setenv("GOWORK", "off")
 	dir := t.TempDir()

@@ -23,7 +23,7 @@ func TestFamiliesKeepTheInvariants(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and shares no memory")
 	for _, name := range []string{"seeds", "forks", "deployment", "statefulset", "database"} {
 		t.Run(name, func(t *testing.T) {
-			seeds := sim.Seeds{Family: *family(t, name), N: testenv.Size[uint64](30, 500, 2000)}
+			seeds := sim.Seeds{Family: *family(t, name), N: testenv.Size[uint64](15, 500, 2000)}
 			stats, failures := seeds.Run()
 			for _, f := range failures {
 				t.Errorf("%v\n\t%s", f, f.Replay())

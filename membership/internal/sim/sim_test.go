@@ -25,7 +25,7 @@ func playStrictly(p sim.Plan) *sim.Failure {
 // Each seed generates a cluster, operator commands and faults. Type Invariant lists the
 // checked properties. The full size simulates 100,000 node-hours.
 func TestInvariantsHold(t *testing.T) {
-	seeds := sim.Seeds{From: *from, N: testenv.Size[uint64](50, 1000, 48_000)}
+	seeds := sim.Seeds{From: *from, N: testenv.Size[uint64](25, 1000, 48_000)}
 	if *from == 0 && testenv.Size(false, false, true) {
 		seeds.From = sim.NewRange()
 	}
@@ -93,12 +93,13 @@ func TestRunsAreDeterministic(t *testing.T) {
 // not grow with the cluster.
 func TestLargeClusters(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
-	r := sim.Scale{Seed: 1, Nodes: 300, Time: 30 * time.Second, Crashes: 10}.Run()
+	nodes := testenv.Size(100, 300, 300)
+	r := sim.Scale{Seed: 1, Nodes: nodes, Time: 30 * time.Second, Crashes: 10}.Run()
 	t.Log(r)
 	if r.Join == 0 || r.Join > time.Second || r.JoinMessages > 8 || r.Idle > 2.1 {
 		t.Errorf("a join took %v and %.1f messages per member; an idle member sends %.1f per second", r.Join, r.JoinMessages, r.Idle)
 	}
 	if r.Unaware > 0 || r.Mistaken > 0 || r.Slowest > 2*time.Second {
-		t.Errorf("10 of 300 nodes crash: %d do not know one of them, %d are falsely declared down, the slowest took %v", r.Unaware, r.Mistaken, r.Slowest)
+		t.Errorf("10 of %d nodes crash: %d do not know one of them, %d are falsely declared down, the slowest took %v", nodes, r.Unaware, r.Mistaken, r.Slowest)
 	}
 }

@@ -13,6 +13,7 @@ package testenv
 import (
 	"errors"
 	"flag"
+	"os"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -25,6 +26,17 @@ func Size[T any](quick, moderate, full T) T {
 
 // Long reports whether the -long flag selects the moderate or the full size.
 func Long() bool { return *size > 0 }
+
+// Main runs the tests of a package, and exits. It makes garbage collections less frequent, because most
+// tests have a small live heap and produce much garbage. Benchmarks and fuzzing keep the runtime's default.
+func Main(m *testing.M) {
+	flag.Parse()
+	onlyTests := flag.Lookup("test.bench").Value.String() == "" && flag.Lookup("test.fuzz").Value.String() == ""
+	if onlyTests && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+	os.Exit(m.Run())
+}
 
 // SkipUnderRace skips the test if the race detector is enabled. Use it for a
 // slow test that starts no goroutines, or whose concurrency a smaller test

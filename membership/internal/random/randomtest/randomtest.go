@@ -19,7 +19,7 @@ import (
 func Fix(t testing.TB, seed uint64) {
 	t.Setenv("CLUSTERLUCK_TEST_SEED", fmt.Sprint(seed)) // only for its check that the test is not parallel
 	previous := cryptorand.Reader
-	cryptorand.Reader = &reader{seed: seed, streams: make(map[string]*rand.ChaCha8)}
+	cryptorand.Reader = &reader{seed: seed, streams: make(map[string]*rand.ChaCha8), byStack: make(map[stack]*rand.ChaCha8)}
 	t.Cleanup(func() { cryptorand.Reader = previous })
 }
 
@@ -30,25 +30,34 @@ type reader struct {
 
 	mu      sync.Mutex
 	streams map[string]*rand.ChaCha8 // by function
+	byStack map[stack]*rand.ChaCha8  // saves looking up the functions
 }
 
+// A stack holds the innermost callers of Read.
+type stack [12]uintptr
+
 func (r *reader) Read(p []byte) (int, error) {
-	name := caller()
+	var s stack
+	runtime.Callers(2, s[:])
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	stream := r.streams[name]
-	if stream == nil {
-		stream = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, r.seed, " ", name)))
-		r.streams[name] = stream
+	if r.byStack[s] == nil {
+		r.byStack[s] = r.streamLocked(s.user())
 	}
-	return stream.Read(p)
+	return r.byStack[s].Read(p)
 }
 
-// caller returns the name of the innermost function that uses random bytes, rather than passing them on.
-func caller() string {
-	var stack [16]uintptr
-	frames := runtime.CallersFrames(stack[:runtime.Callers(3, stack[:])]) // from the caller of Read
+func (r *reader) streamLocked(function string) *rand.ChaCha8 {
+	if r.streams[function] == nil {
+		r.streams[function] = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, r.seed, " ", function)))
+	}
+	return r.streams[function]
+}
+
+// user returns the name of the innermost function that uses random bytes, rather than passing them on.
+func (s stack) user() string {
+	frames := runtime.CallersFrames(s[:])
 	for {
 		frame, more := frames.Next()
 		if !more || !passesOn(frame.Function) {

@@ -1,0 +1,12 @@
+package clustertest_test
+
+import (
+	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.PreferOneCPU()
+	testenv.Main(m)
+}
