@@ -159,6 +159,7 @@ func errorSaysHowToKeepTheID(e *engine) {
 	mounts["/data"] = e.volume("data")
 	first := e.start(spec{mounts: mounts, hostname: "first"})
 	first.logs("listens at")
+	first.exec("join ring") // a node saves no state before its first change
 	e.stop(first)
 
 	advice := []string{`CLUSTERLUCK_ID or Config.ID to "first"`, "host name"}

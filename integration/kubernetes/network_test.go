@@ -5,6 +5,7 @@ package kubernetes_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -52,13 +53,22 @@ func loopbackNodeWarnsOnce(e *engine) {
 	service := e.start(spec{image: "carts", mounts: cookie, network: bridgeNetwork, env: []string{"CLUSTERLUCK_MEET=seed:7022"}})
 	subnet := serve("", "--advertise "+bridgeSubnet).start()
 
+	// This one restores its ring, so it may reach its seed as a member instead.
+	s := spec{mounts: maps.Clone(cookie), hostname: "restored", network: bridgeNetwork, env: []string{"CLUSTERLUCK_MEET=seed:7022"}}
+	s.mounts["/data"] = e.volume("data")
+	restored := e.start(s)
+	restored.logs("joined through seed")
+	e.stop(restored)
+	s.args = []string{"serve", "--data-dir", "/data"}
+	restored = e.start(s)
+
 	// These are set up correctly.
 	wide := serve("", "--container --meet seed:7022").start()
 	local := serve("", "--meet localhost:7023,127.0.0.1:7022").start()
 
 	// The wait outlasts several attempts at the seeds, and a check of the members.
 	seed.logs("cannot be dialed at its advertised address|advertises this node's address")
-	for _, n := range []*box{a, b, joined, overIPv6, service, subnet} {
+	for _, n := range []*box{a, b, joined, overIPv6, service, subnet, restored} {
 		n.logs("WARN.*" + warning + ".*--host, CLUSTERLUCK_HOST")
 		n.count(warning, 1)
 	}
