@@ -50,12 +50,8 @@ func TestSideCountsItsNewMember(t *testing.T) {
 
 func TestDeploymentRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
-		"a rejection arrives after the node has rejoined":    165001099355,
-		"a pod is stalled while its ring joins another side": 165001107756,
-		"a pod dies before its record has spread":            625403579840,
-		"a contested eviction arrives through a third pod":   590295737649,
-		"a mutual eviction arrives just after a new epoch":   12056119619,
-		"a pod accepts the eviction that it has contested":   543074717486,
+		"a rejection arrives after the node has rejoined":  165001099355,
+		"a pod accepts the eviction that it has contested": 543074717486,
 	} {
 		if failure := playStrictly(family(t, "deployment").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)
@@ -101,25 +97,13 @@ func TestForkRegressions(t *testing.T) {
 		"a third ring inserts the members of the larger side":   612508203001,
 		"one Welcome collects an entry, and brings a new one":   612508202053,
 		"the same, among five members":                          612508208945,
-		"one Welcome deletes a record, and brings an older one": 932079381144,
 		"a node joins a side that has merged with a third ring": 612508201173,
-		"it joins just before that merge":                       612508214086,
-		"a late Welcome makes the side reload after two joins":  612508214464,
-		"a node enters a side by a merge, and broadcasts":       612508216778,
-		"a node has merged the evictions of both sides":         612508208198,
 		"an exit carries a join that was collected":             999697670669,
 		"the same, after a reload":                              999697676559,
 		"a third ring has merged an update of the losing side":  999697672375,
-		"it has merged an insertion":                            999697673360,
 		"a loading node is linked only to an earlier epoch":     999697676478,
 		"a member of the side was foreign until a merge":        999697683453,
-		"a former member's new ring has evicted a duplicate":    409691054820,
 		"a removed node reaches only the other side":            662145308748,
-		"a merge brings back a removal and an old verdict":      662145312370,
-		"a side insists on a tombstone that the other ignores":  60415728402,
-		"a side with a removal follows the other":               60415731852,
-		"a node merges its exit in a later epoch":               60415736122,
-		"it then changes sides, and reports both exits":         60415725019,
 		"a node that has just started is met across a fork":     1798905731,
 		"a reload drops the insertion that undid a removal":     1798931810,
 		"a node that stays out refers the client":               909608918024,
@@ -156,6 +140,54 @@ func TestSavedRegressions(t *testing.T) {
 	}
 }
 
+// Each plan was minimized with its bug injected, and its seed is a timing that has the race. Other timings
+// may have it after a change of the protocol or of the seed search.
+func TestMinimizedRegressions(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	for file, name := range map[string]string{
+		"mixed-402376341303":      "a removed node without a disk returns from the ring of its seeds",
+		"deployment-165001107756": "a pod is stalled while its ring joins another side",
+		"deployment-625403579840": "a pod dies before its record has spread",
+		"deployment-590295737649": "a contested eviction arrives through a third pod",
+		"deployment-12056119619":  "a mutual eviction arrives just after a new epoch",
+		"forks-932079381144":      "one Welcome deletes a record, and brings an older one",
+		"forks-612508214086":      "a node joins a side just before that merges with a third ring",
+		"forks-612508214464":      "a late Welcome makes the side reload after two joins",
+		"forks-612508216778":      "a node enters a side by a merge, and broadcasts",
+		"forks-612508208198":      "a node has merged the evictions of both sides",
+		"forks-999697673360":      "a third ring has merged an insertion by the losing side",
+		"forks-409691054820":      "a former member's new ring has evicted a duplicate",
+		"forks-662145312370":      "a merge brings back a removal and an old verdict",
+		"forks-60415728402":       "a side insists on a tombstone that the other ignores",
+		"forks-60415731852":       "a side with a removal follows the other",
+		"forks-60415736122":       "a node merges its exit in a later epoch",
+		"forks-60415725019":       "a node merges its exit, changes sides, and reports both exits",
+		"mixed-337604189748":      "the client refuses a removed member without a majority",
+		"mixed-381192361150":      "a node changes its record after it has announced its end",
+		"mixed-747566240589":      "a node that an operator has put out is no evicted stray",
+		"mixed-988473691742":      "a collected tombstone supersedes the exit of a node that returns",
+		"mixed-1047378":           "a node cannot catch up with the epoch of a Meet",
+		"mixed-1068652":           "a NotMember comes from the other side of a fork",
+		"mixed-1239875":           "the other side's removal of a node loses",
+		"mixed-1324832":           "a new policy changes the client's ring",
+		"mixed-460932354539":      "a node that has just resumed its ring receives a mutual eviction",
+		"mixed-619669014877":      "an inserted member is dialed despite an old record",
+		"mixed-781211648707":      "an evicted stray is rejected by its seed",
+		"mixed-2442":              "two runs start from one backup",
+		"mixed-138521554863":      "the losing side of a fork loses its own eviction",
+		"mixed-138521560060":      "a merged ring reloads, and keeps its confirmed changes",
+		"faults-107280":           "a node restarts with its exits",
+	} {
+		plan := saved(t, file)
+		for range testenv.Size(1, 20, 20) {
+			if failure := playStrictly(plan); failure != nil {
+				t.Errorf("%s, in %s: %v", name, file, failure)
+			}
+			plan.Seed++ // another timing
+		}
+	}
+}
+
 // Duplicates of two IDs join one side of a fork, and give the IDs up to processes that then change sides.
 // The side that they leave behind is the smaller one (I25).
 func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
@@ -165,13 +197,6 @@ func TestSideExcludesProcessesWithoutTheirIDs(t *testing.T) {
 		if failure := playStrictly(plan); failure != nil {
 			t.Errorf("with rule %v: %v", rule, failure)
 		}
-	}
-}
-
-// A removed node restarts without a disk, and its seeds take it into a ring of another name (I15).
-func TestRemovedNodeReturnsFromTheRingOfItsSeeds(t *testing.T) {
-	if failure := playStrictly(sim.Draw(402376341303)); failure != nil {
-		t.Error(failure)
 	}
 }
 

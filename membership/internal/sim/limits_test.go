@@ -9,29 +9,48 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-// The seeds in this file are examples of the protocol's limits. The simulator does not exempt them.
+// The plans in this file are examples of the protocol's limits. The simulator does not exempt them.
+
+// timings limits the search for a timing in which a saved plan shows its limit. The first is the saved one.
+const timings = 500
 
 // A node counts its side from evidence that can be outdated or ambiguous. The run is then counted, and must keep every invariant.
 func TestMisjudgedSidesAreCounted(t *testing.T) {
-	tests := []struct {
-		name, family string
-		seed         uint64
-	}{
-		{"a Fork arrives after its receiver has joined the sender's side", "deployment", 1798762067},
-		{"an opponent has just joined the node's side", "deployment", 1798764837},
+	tests := []struct{ name, file string }{
+		{"a Fork arrives after its receiver has joined the sender's side", "deployment-1798762067"},
+		{"an opponent has just joined the node's side", "deployment-1798764837"},
 		// A node has one link per ID, so it cannot count the process on its own side. It cannot count the
 		// process of its liveness record instead: if that one is dead, neither side would ever yield.
-		{"one ID runs on both sides", "forks", 662145307084},
-		{"two processes with one ID take turns on the link", "forks", 932079387895},
+		{"one ID runs on both sides", "forks-662145307084"},
+		{"two processes with one ID take turns on the link", "forks-932079387895"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			seeds := sim.Seeds{Family: *family(t, tt.family), From: tt.seed, N: 1}
-			stats, failures := seeds.Run()
-			if stats.Misjudged != 1 || len(failures) > 0 {
-				t.Errorf("got %d misjudged runs and %v, want one and no violation", stats.Misjudged, failures)
+			plan := saved(t, tt.file)
+			for range timings {
+				r, failure := sim.Play(plan, nil)
+				if failure != nil {
+					t.Fatal(failure)
+				}
+				if r.Stats.Misjudged == 1 {
+					return
+				}
+				plan.Seed++
 			}
+			t.Errorf("none of %d timings has a misjudged side", timings)
 		})
+	}
+}
+
+// A range of seeds must count both limits, and report only a violation as a failure.
+func TestRangeCountsTheLimits(t *testing.T) {
+	for seed, want := range map[uint64][2]int{932079387895: {1, 0}, 402376301709: {0, 1}} {
+		// These plans have neither seeds nor a client, so the seed search does not affect their timing.
+		seeds := sim.Seeds{Family: *family(t, "forks"), From: seed, N: 1}
+		stats, failures := seeds.Run()
+		if got := [2]int{stats.Misjudged, stats.Violations}; got != want || len(failures) != want[1] || stats.Unconverged != 0 {
+			t.Errorf("seed %d: got %v misjudged and violating runs, %d unconverged, and %v; want %v, and none unconverged", seed, got, stats.Unconverged, failures, want)
+		}
 	}
 }
 
@@ -39,35 +58,28 @@ func TestMisjudgedSidesAreCounted(t *testing.T) {
 // prevent that. The cluster must still converge, and a rule that lets only one side evict must avoid it.
 func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 	tests := []struct {
-		name  string
-		seed  uint64
-		broke sim.Invariant
+		name, file string
+		broke      sim.Invariant
 	}{
 		// A third ring contests a merge with the losing side, but accepts one member's entry without that
 		// side's ring ID. Its later merge with the winning side restores a collected operation.
-		{"a collected join returns through a third ring", 662145306122, sim.NoReturn},
+		{"a collected join returns through a third ring", "forks-662145306122", sim.NoReturn},
 		// The member has merged the winner's entry for it, and then reloads as a lagging node does. It cannot
 		// ignore that entry instead: the model checker then finds nodes that never converge.
-		{"a member loses an insertion by the losing side", 662145306804, sim.NothingLost},
+		{"a member loses an insertion by the losing side", "forks-662145306804", sim.NothingLost},
 		// The ring cannot keep those removals, because one could put out a member of the winning side.
-		{"a third ring loses a removal by the losing side", 402376301709, sim.NothingLost},
+		{"a third ring loses a removal by the losing side", "forks-402376301709", sim.NothingLost},
 		// The member is forgotten while it is down, and inserted again. After its reload, it merges an old exit of its own.
-		{"a collected exit returns with an insertion", 738581298811, sim.NoReturn},
+		{"a collected exit returns with an insertion", "forks-738581298811", sim.NoReturn},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			seeds := sim.Seeds{Family: *family(t, "forks"), From: tt.seed, N: 1}
-			stats, failures := seeds.Run()
-			if len(failures) != 1 || failures[0].Broke != tt.broke || stats.Violations != 1 || stats.Unconverged != 0 {
-				t.Errorf("got %v, and %d clusters that did not converge; want a violation of %v, and none", failures, stats.Unconverged, tt.broke)
-			}
-
-			checkNeedsAFork(t, seeds.Family.Draw(tt.seed))
+			checkNeedsAFork(t, timeViolation(t, saved(t, tt.file), tt.broke))
 		})
 	}
 }
 
-// These minimized plans show the same limit. They must pass without the operator's command.
+// These plans show the same limit. They must pass without the operator's command.
 func TestViolationInAForkNeedsACommand(t *testing.T) {
 	tests := []struct {
 		name, file string
@@ -103,7 +115,6 @@ func TestLeaveIsForgottenEarlyAfterALongPartition(t *testing.T) {
 // cluster converges nevertheless. That is the saved timing, unless the protocol has changed since.
 func timeViolation(t *testing.T, plan sim.Plan, broke sim.Invariant) sim.Plan {
 	t.Helper()
-	const timings = 500
 	for range timings {
 		_, failure := sim.Play(plan, nil)
 		if failure == nil {
