@@ -145,7 +145,26 @@ func (s *scene) strayListingSender() {
 // expelledStray makes the sender, in an unrelated ring, reject this node because an operator has removed it.
 func (s *scene) expelledStray() {
 	s.stray()
+	s.claim(placement.Removed)
 	s.why, s.flag = message.Removed, true
+}
+
+// resigned makes this node's removal from the sender's ring its own, as an older release writes it for a stray.
+func (s *scene) resigned() { s.in.Peer = s.op(s.in.Peer, "me", placement.Removed, "me") }
+
+// senderWasAddedAgain makes the sender a stray that has given up this ring, and is back in its own.
+func (s *scene) senderWasAddedAgain() {
+	removal := s.op(nil, "you", placement.Removed, "other")
+	s.table["you"] = placement.Merge(s.in.Self, removal)
+	s.in.Self = s.op(removal, "you", placement.Met, "you")
+}
+
+// wasAddedAgain is the same with the roles reversed.
+func (s *scene) wasAddedAgain() {
+	removal := s.op(nil, "me", placement.Removed, "third")
+	s.in.Peer = placement.Merge(s.in.Peer, removal)
+	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0)
+	s.table["me"] = s.op(removal, "me", placement.Met, "me")
 }
 
 // incomplete gives the sender a later epoch, and this node's ring ID without its entry.

@@ -55,6 +55,7 @@ func examples() []message.Message {
 		&message.Meet{Ticket: 5, MoreIDs: []uint64{8}}, &message.Welcome{Ticket: 5, MoreIDs: []uint64{8}},
 		&message.Meet{Ticket: 5, Epoch: epochWithHorizon()}, &message.Welcome{Ticket: 5, Epoch: epochWithHorizon()},
 		&message.Reject{Ticket: 5, Reason: message.Removed, Expelled: true}, &message.Reject{Ticket: 5, Reason: message.StaysOut, Referral: "a:1"},
+		&message.Reject{Ticket: 5, Reason: message.Evicted, Self: tomb, Peer: tomb},
 	)
 }
 
@@ -88,7 +89,8 @@ func (f *filler) fill(v reflect.Value) {
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
 			collection := name == "Epoch" && v.Type() != reflect.TypeFor[liveness.Accusation]()
-			if !collection && !slices.Contains([]string{"Features", "MoreIDs", "Expelled", "Referral"}, name) {
+			rejection := v.Type() == reflect.TypeFor[message.Reject]() && (name == "Self" || name == "Peer")
+			if !collection && !rejection && !slices.Contains([]string{"Features", "MoreIDs", "Expelled", "Referral"}, name) {
 				f.fill(v.Field(i))
 			}
 		}

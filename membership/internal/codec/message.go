@@ -201,7 +201,8 @@ func ParseMessage(data []byte) (message.Message, error) {
 		m, err := parse[message.NotMember](body)
 		return m, named(err, m.Entry)
 	case kindReject:
-		return parse[message.Reject](body)
+		m, err := parse[message.Reject](body)
+		return m, named(err, m.Self, m.Peer)
 	case kindBroadcast:
 		return parse[message.Broadcast](body)
 	case kindHave:

@@ -85,9 +85,9 @@ func (n *Node) mergeExit(now time.Time, out *effect.Output) {
 	}
 }
 
-// putSelfOut writes a tombstone of this node, and calls then.
-func (n *Node) putSelfOut(now time.Time, reason placement.Reason, then callback, out *effect.Output) {
-	op := placement.Op{Kind: placement.Tomb, Reason: reason}
+// evictSelf writes a tombstone of this node, and calls then.
+func (n *Node) evictSelf(now time.Time, then callback, out *effect.Output) {
+	op := placement.Op{Kind: placement.Tomb, Reason: placement.Evicted}
 	n.write(now, []replica.Operation{{ID: n.replica.ID, Known: n.replica.Own(), Op: op}}, nil, then, out)
 }
 

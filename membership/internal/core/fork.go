@@ -6,7 +6,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
-	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 // An occasion describes the message that a node contests.
@@ -59,7 +58,7 @@ func (n *Node) changeSides(now time.Time, host string, out *effect.Output) {
 	if n.Writing() {
 		return // the Fork is repeated
 	}
-	n.putSelfOut(now, placement.Evicted, func(_ time.Time, err error, _ *effect.Output) {
+	n.evictSelf(now, func(_ time.Time, err error, _ *effect.Output) {
 		if err == nil && n.tombstoned {
 			n.notifier, n.changing = host, true
 		}

@@ -84,23 +84,64 @@ func TestStraysReturnOrStop(t *testing.T) {
 	}
 }
 
-// The ring that a stray has given up holds its eviction too. That must not take it out of the
-// original cluster, to which an operator has added it again.
-func TestFormerStrayIgnoresTheRingThatItGaveUp(t *testing.T) {
+// The ring that a stray has given up holds its tombstone too. That must not take it out of the original
+// cluster, to which it is added again, or keep the two apart. Any two of their nodes may meet first.
+func TestRingOfAFormerStrayMergesAndLeavesItAMember(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		for _, restarts := range []bool{false, true} {
+			for _, pair := range [][2]string{{"x", "new"}, {"new", "x"}, {"new", "b"}, {"b", "new"}} {
+				t.Run(fmt.Sprintf("removed=%v,restarts=%v,search=%v", removed, restarts, pair), func(t *testing.T) {
+					w := strayed(t, core.Config{})
+					if removed {
+						w.must(w.insert("a", "x", 1)) // removing an evicted node changes nothing
+						w.must(w.remove("a", "x"))
+					}
+					w.fresh("new")
+					w.must(w.rejoin("new", "y"))
+					_ = w.rejoin("x", "a")
+					w.run(5 * time.Second)
+					if !w.nodes["x"].StaysOut() {
+						t.Fatalf("x has the ring [%s], want it out", w.ring("x"))
+					}
+
+					w.must(w.meet("x", "a"))
+					if restarts {
+						w.kill("x")
+						w.fresh("x")
+					}
+					w.run(5 * time.Second)
+					ousted := w.count("x", effect.Ousted, "x")
+					w.must(w.rejoin(pair[0], pair[1]))
+					w.run(10 * time.Second)
+					want := "a:1 b:1 c:1 d:1 new:1 x:1"
+					if pair[0] == "b" {
+						want += " y:1 z:1" // their ring contests the evictions, as one side of a fork
+					}
+					w.agree(want, "a", "x", "new")
+					if n := w.count("x", effect.Ousted, "x") - ousted; n > 0 {
+						t.Errorf("x was put out %d more times", n)
+					}
+				})
+			}
+		}
+	}
+}
+
+// An older release sends no entries with its rejection.
+func TestEvictedStrayStopsWithoutTheTombstone(t *testing.T) {
 	w := strayed(t, core.Config{})
-	w.fresh("new")
-	w.must(w.rejoin("new", "y"))
+	w.loses = func(_ string, m message.Message) bool {
+		if reject, ok := m.(*message.Reject); ok {
+			reject.Self, reject.Peer = nil, nil
+		}
+		return false
+	}
 	_ = w.rejoin("x", "a")
 	w.run(5 * time.Second)
-	w.must(w.meet("x", "a"))
-	w.kill("x")
-	w.fresh("x")
-	w.run(5 * time.Second)
-	for _, pair := range [][2]string{{"x", "new"}, {"new", "x"}} {
-		_ = w.rejoin(pair[0], pair[1])
-		w.run(5 * time.Second)
-		w.agree("a:1 b:1 c:1 d:1 x:1", "a", "x")
+	if !w.nodes["x"].StaysOut() {
+		t.Errorf("x has the ring [%s], want it out", w.ring("x"))
 	}
+	w.agree("y:1 z:1", "y", "z")
 }
 
 // An evicted node may undo its eviction, but not a removal that overtakes its return.

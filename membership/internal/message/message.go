@@ -167,6 +167,11 @@ type Reject struct {
 
 	// Referral is the address of a member to meet instead of the sender, which stays out.
 	Referral string `cbor:"5,keyasint,omitempty"`
+
+	// Self and Peer are the sender's entries for itself and for the receiver. They are set if the receiver
+	// is in another ring, and the sender's has evicted or removed it.
+	Self *placement.Entry `cbor:"6,keyasint,omitempty"`
+	Peer *placement.Entry `cbor:"7,keyasint,omitempty"`
 }
 
 // A RejectReason is the reason why a Meet was rejected.

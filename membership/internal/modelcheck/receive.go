@@ -135,8 +135,8 @@ func (w *world) acceptMeet(e envelope, in admission.Invitation) bool {
 	n := &w.s.node[e.to]
 	action := w.factsOf(e.to).Meet(in).Action
 	switch action {
-	case admission.StayOut, admission.Abdicate, admission.Resign:
-		w.stopServing(e.to, action)
+	case admission.StayOut, admission.Abdicate:
+		w.stopServing(e.to, in, action)
 	case admission.TakeNotice:
 		w.take(e.to, e.entry)
 	case admission.Fence:

@@ -1,6 +1,9 @@
 package modelcheck
 
-import "github.com/clusterluck/clusterluck/membership/internal/admission"
+import (
+	"github.com/clusterluck/clusterluck/membership/internal/admission"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
+)
 
 // seed is the only seed in a seeded scope.
 const seed = 0
@@ -33,13 +36,15 @@ func (w *world) seek(i uint8) {
 }
 
 // stopServing executes the verdict on a node that learns from a Meet that another ring has put it out.
-func (w *world) stopServing(i uint8, action admission.Action) {
-	switch n := &w.s.node[i]; {
+func (w *world) stopServing(i uint8, in admission.Invitation, action admission.Action) {
+	switch n, exit := &w.s.node[i], w.factsOf(i).StrayExit(in); {
 	case !w.seeded:
 	case action == admission.StayOut:
 		n.staysOut, w.changed = true, true
+	case exit != nil:
+		w.take(i, w.entry(exit))
 	default:
-		w.write(i, i, n.table[i], 0, action.Exit())
+		w.write(i, i, n.table[i], 0, placement.Evicted)
 	}
 }
 
