@@ -29,6 +29,7 @@ type audience struct {
 	runs     []*observer
 	latest   map[string]*observer // by Config.ID
 	expelled map[string]bool      // the nodes that were at some time put out, and might not rejoin
+	barred   map[string]bool      // those that another node has put out since an operator last added them
 }
 
 // An observer is the program on one run of a node.
@@ -60,7 +61,7 @@ type numberedCast struct {
 }
 
 func newAudience(t testing.TB) *audience {
-	return &audience{t: t, latest: make(map[string]*observer), expelled: make(map[string]bool)}
+	return &audience{t: t, latest: make(map[string]*observer), expelled: make(map[string]bool), barred: make(map[string]bool)}
 }
 
 func (a *audience) locked(f func()) {
@@ -263,6 +264,9 @@ func (o *observer) followEvents() {
 func (o *observer) applyLocked(e membership.Event) {
 	if e.Reason == "removed" || e.Reason == "evicted" && !o.config.Eviction.Readmit {
 		o.audience.expelled[e.Node] = true
+		if e.By != e.Node {
+			o.audience.barred[e.Node] = true
+		}
 	}
 	switch e.Kind {
 	case membership.Left, membership.Ousted:

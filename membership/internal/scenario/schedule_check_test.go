@@ -103,7 +103,7 @@ func (s *schedule) checkUnready(o *observer) {
 		o.errorf("it is ready, although it is in no cluster")
 	}
 	switch err := o.CheckRouting(); {
-	case errors.Is(err, membership.ErrOut) && s.wasExpelled(o):
+	case errors.Is(err, membership.ErrOut) && s.isBarred(o):
 		if o.warnings.count("removed")+o.warnings.count("evicted") == 0 {
 			o.errorf("it is out, and has not logged why")
 		}
@@ -151,6 +151,11 @@ func (o *observer) reportsSeparation() bool {
 func (s *schedule) wasExpelled(o *observer) (was bool) {
 	s.locked(func() { was = s.expelled[o.ID()] })
 	return was
+}
+
+func (s *schedule) isBarred(o *observer) (is bool) {
+	s.locked(func() { is = s.barred[o.ID()] })
+	return is
 }
 
 // restartStoppedRing restarts the members that have removed a node, if all of them have stopped. Nobody else can

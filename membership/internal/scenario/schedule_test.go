@@ -37,8 +37,8 @@ const (
 )
 
 // Members and a client cast, call and broadcast, while any member, including the only seed, stops,
-// moves, leaves, is replaced or is cut off. Each schedule draws its deployment, and no operator repairs
-// a split. The checks use only the public API. A seed fixes the random choices of the test and of
+// moves, leaves, is replaced or is cut off. Each schedule draws its deployment, and an operator only
+// adds nodes that are out. The checks use only the public API. A seed fixes the random choices of the test and of
 // the nodes, but not the order in which goroutines run.
 func TestSchedules(t *testing.T) {
 	runSchedules(t, "seeds", testenv.Size[uint64](5, 40, 300), (*schedule).play)
@@ -168,7 +168,7 @@ func (s *schedule) play(w *world) {
 				return
 			}
 		}
-		s.cycleSeed()
+		pick(s.dice, s.cycleSeed, s.cycleSeed, s.strandSeed)()
 		if !s.settle() {
 			return
 		}
@@ -306,7 +306,7 @@ func (s *schedule) stepOfPair(op string, o *observer) {
 	case "meet":
 		// Both are in one ring, or o is in none, so the meeting repairs no split.
 		if o.Out() || o.Ring().Equal(other.Ring()) {
-			_ = o.Meet(s.Context(), other.Addr())
+			s.meet(o, other)
 		}
 	case "cut":
 		s.Network().CutOneWay(other.ID(), o.ID())
