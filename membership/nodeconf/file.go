@@ -11,7 +11,7 @@ import (
 	"slices"
 	"unicode/utf16"
 
-	"github.com/clusterluck/clusterluck/internal/denied"
+	"github.com/clusterluck/clusterluck/membership/internal/denied"
 )
 
 // readFile returns a file of at most limit MiB. Its errors are of type *fs.PathError.

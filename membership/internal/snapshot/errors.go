@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"github.com/clusterluck/clusterluck/internal/denied"
+	"github.com/clusterluck/clusterluck/membership/internal/denied"
 )
 
 // Errors that errors.Is finds in an [Error].

@@ -9,8 +9,8 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/denied"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
-	"github.com/clusterluck/clusterluck/internal/denied"
 )
 
 // A web is the HTTP listener of a node, and its token.

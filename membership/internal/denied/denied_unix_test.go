@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/internal/denied"
+	"github.com/clusterluck/clusterluck/membership/internal/denied"
 )
 
 func TestExplain(t *testing.T) {
