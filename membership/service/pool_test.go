@@ -175,12 +175,15 @@ func TestCallsByKeyContinueWhileAPoolFinishesItsWork(t *testing.T) {
 	})
 }
 
-// The node has not used a pool yet, so it leaves before its server has handled anything.
+// The first handler outlasts the wait before Leave, so the node leaves before its server has routed anything.
 func TestHandlersRouteAfterTheNodeHasLeft(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var finished atomic.Int32
 		var b *instance
 		forward := func(ctx context.Context, _ genserver.From, key string) (bool, error) {
+			if key == "0" {
+				w.pass(10 * time.Second) // the default StopTimeout
+			}
 			w.pass(time.Second)
 			if !b.node.Out() {
 				w.Error("the node has not left")

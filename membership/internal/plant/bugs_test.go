@@ -145,7 +145,7 @@ var coreBugs = []bug{
 		{"admission/meeting.go", "case f.StaysOut", "$0 && false"},
 	}},
 	{"let evicted nodes keep a ring of their own", []check{simulator}, []patch{
-		{"admission/exit.go", "f.Peer(member).Unrelated && unknown", "$0 && false"},
+		{"admission/stray.go", "why == 0 || !inOtherRing", "$0 || true"},
 	}},
 	{"skip a seed at the address of a dead member", []check{simulator, scenario("the only seed gets a new ID")}, []patch{
 		{"core/read.go", "case n.Isolated():", "case false:"},
