@@ -123,6 +123,24 @@ func TestWarningsAboutReplicas(t *testing.T) {
 	}
 }
 
+func TestRemedyForLostReplicasFitsTheCause(t *testing.T) {
+	workFolder(t)
+	const nodes = `{"nodes": ["a", "b", "c", "d", "e"], "options": `
+	writeFiles(t, map[string]string{
+		"six": zonedNodes(6), "four": zonedNodes(4),
+		"coarse": nodes + `{"points": 20}}`, "fine": nodes + `{"points": 100}}`,
+	})
+	for sides, want := range map[string]string{
+		"--from six --to four":            "one node at a time",
+		"--from six --to four --probes 2": "needs one probe",
+		"--from coarse --to fine":         "another number of points",
+	} {
+		if _, stderr := expect(t, 0, "plan --rf 2 "+sides); !strings.Contains(stderr, want) {
+			t.Errorf("%s: the warning lacks %q:\n%s", sides, want, stderr)
+		}
+	}
+}
+
 // A plan with replicas should take at most five times as long as one without, and ten times
 // the nodes at most 15 times as long.
 func BenchmarkPlanNewZone(b *testing.B) {

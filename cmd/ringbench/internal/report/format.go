@@ -151,6 +151,7 @@ type sheet struct {
 	sized      string // "nodes" or "entries"
 	replicated bool   // keys have several replicas
 	zoned      bool   // the zones constrain the replicas
+	ownNodes   bool   // the nodes and their zones come from the user's topology
 	metrics    []string
 	lines      map[int][]*line
 }
@@ -166,7 +167,10 @@ type line struct {
 }
 
 func newSheet(f *result.File) *sheet {
-	s := &sheet{sized: "nodes", replicated: f.Settings.Replicas > 1, zoned: zonesMatter(f), lines: make(map[int][]*line)}
+	s := &sheet{
+		sized: "nodes", lines: make(map[int][]*line),
+		replicated: f.Settings.Replicas > 1, zoned: zonesMatter(f), ownNodes: f.Settings.Topology != nil,
+	}
 	byConfig := make(map[string]*line)
 	for i := range f.Rows {
 		r := &f.Rows[i]

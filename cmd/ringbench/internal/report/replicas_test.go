@@ -89,6 +89,8 @@ func TestSummaryIsSafeForReplicas(t *testing.T) {
 	one, two := replicated("ring", 1, 1.2, 2.4), replicated("ring", 2, 1.05, 2.35)
 	uneven := with(inZones(run(one, two)), func(r *result.Row) { r.Detail = map[string]float64{"zone_load": 2.33} })
 	owners := func(rows []result.Row) []result.Row { return rows[:2] }
+	ownNodes := inZones(run(owners(one), measured("rendezvous", 7, 20, 1.01)))
+	ownNodes.Settings.Topology = &result.Topology{Source: "nodes.txt"}
 	for _, tt := range []summaryCase{
 		{"probes", inZones(run(one, two)), "Without replicas: ring (160 points, 2 probes); with probes, one change can replace all replicas.\n" +
 			"Recommendation: ring (160 points), the only one that suits replicas."},
@@ -96,6 +98,8 @@ func TestSummaryIsSafeForReplicas(t *testing.T) {
 			"Recommendation: ring (160 points, 2 probes) (not for replicas),"},
 		{"only probes", inZones(run(two, measured("multiprobe", 7, 20, 1.3))), "For replicated data: use --probes 1;"},
 		{"ignored zones", inZones(run(one, replicated("rendezvous", 0, 1.01, 1.01))), "Without replicas: rendezvous; its replicas would ignore zones.\nRecommendation: ring (160 points),"},
+		{"ignored zones, if replicas were not measured", inZones(run(owners(one), owners(two), measured("rendezvous", 7, 20, 1.1))), "For replicated data: ring (160 points);"},
+		{"the user's zones, if replicas were not measured", ownNodes, "For replicated data: ring (160 points).\nRecommendation: rendezvous (ignores zones),"},
 		{"nothing obeys zones", inZones(run(measured("jump", 7, 20, 1.3), replicated("rendezvous", 0, 1.01, 1.01))), "Recommendation: rendezvous (ignores zones),"},
 		{"no zones to ignore", run(one, replicated("rendezvous", 0, 1.01, 1.01)), "Recommendation: rendezvous,"},
 		{"only the zones' part is beyond points", uneven, "ring (160 points) at 2.40x; unequal zones cause 2.33x at any number of points."},
