@@ -113,12 +113,25 @@ func (p *parser) clusterTable(text, command string, header line) error {
 	return p.fromCluster(c)
 }
 
-// clusterCells splits a line below a header with the given names. A last column POOLS is free text,
+// clusterCells splits a line below a header with the given names. The column POOLS is free text,
 // because the name of a pool may contain "#" or several spaces.
 func clusterCells(names []string, text string) []string {
 	cells := phrase.FindAllString(uncommented(text), -1)
-	if last := len(names) - 1; names[last] == "POOLS" && len(cells) >= last {
+	pools := slices.Index(names, "POOLS")
+	if pools < 0 || len(cells) < pools {
+		return cells
+	}
+	if pools == len(names)-1 {
 		return phrase.FindAllString(text, len(names))
+	}
+
+	// Only LAYOUT follows POOLS, so it is the last cell of that form.
+	all := phrase.FindAllString(text, -1)
+	for i := len(all) - 1; i > pools; i-- {
+		layout := strings.TrimSpace(uncommented(all[i]))
+		if _, err := parsePlacement(layout); err == nil {
+			return append(all[:pools+1], layout)
+		}
 	}
 	return cells
 }

@@ -87,6 +87,18 @@ func TestStatusIsReadAmongNotesAndOtherTables(t *testing.T) {
 	}
 }
 
+// A cluster with other points than the default prints a column after the free text of POOLS.
+func TestStatusIsReadWithPoolsAndALayout(t *testing.T) {
+	for _, pools := range []string{"cache, mail", "#chan", "two  spaces", "v1/7  #chan"} {
+		top := parse(t, "NODE  STATE  WEIGHT  OWNS  POOLS  LAYOUT\n"+
+			"a  alive  3  50%  -  v1/100 # a comment\n"+
+			"b  alive  3  50%  "+pools+"  v1/100\n")
+		if len(top.Nodes) != 2 || top.Options.Points != 100 {
+			t.Errorf("pools %q: got %v with %d points, want two nodes with 100", pools, top.Nodes, top.Options.Points)
+		}
+	}
+}
+
 func TestBinaryRing(t *testing.T) {
 	// The second ring exceeds the first limit that the reader tries.
 	for _, points := range []int{40, 1 << 16} {
