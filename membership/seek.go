@@ -11,7 +11,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
-	"github.com/clusterluck/clusterluck/membership/internal/seeds"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -69,14 +68,7 @@ func (c *Cluster) separate(ctx context.Context, _ struct{}) (string, error) {
 type seekingNode struct{ *Cluster }
 
 func (n seekingNode) Rejoin(ctx context.Context, addr string, recheck bool) (string, error) {
-	id, err := n.connect(ctx, addr)
-	if v := n.view.Load(); err == nil && recheck && v.has(id) && v.isAlive(id) {
-		return id, seeds.ErrKnown // a meeting would cost a write to the disk
-	}
-	if err == nil {
-		_, err = n.execute(ctx, func(g *gossip, now time.Time) message.Ticket { return g.machine.Rejoin(now, id, &g.out) })
-	}
-
+	id, err := n.trySeed(ctx, addr, recheck)
 	if n.cfg.Client && errors.Is(err, transport.ErrRefused) {
 		n.do(func(g *gossip, now time.Time) { g.tryNextCookie(now) })
 	}

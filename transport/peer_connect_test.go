@@ -323,3 +323,31 @@ func TestCanceledConnectBreaksNoAcceptedConnection(t *testing.T) {
 		t.Error("no Connect was canceled after its handshake")
 	}
 }
+
+type observingContext struct {
+	context.Context
+	observe func(transport.Peer)
+}
+
+func (c observingContext) ObserveHandshake(p transport.Peer) { c.observe(p) }
+
+func TestConnectReportsItsHandshakeBeforeTheLinkIsUp(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.start("a", nil)
+		w.start("b", nil)
+		var seen []string
+		ctx := observingContext{w.t.Context(), func(about transport.Peer) {
+			elapse(time.Second)
+			p, _ := a.Peer(about.ID)
+			seen = append(seen, fmt.Sprint(about.ID, " ", p.Connected))
+		}}
+		for range 2 { // the second keeps the link of the first
+			if _, err := a.Connect(ctx, "b:1"); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		if got, want := strings.Join(seen, ", "), "b false, b true"; got != want {
+			w.t.Errorf("the handshakes and their links were %q, want %q", got, want)
+		}
+	})
+}

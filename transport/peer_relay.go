@@ -22,6 +22,7 @@ type route struct {
 	connected *atomic.Bool // if not nil, set when the handshake begins
 	retry     bool         // the previous dial failed on every path
 	purpose   session.Purpose
+	observer  handshakeObserver // may be nil
 }
 
 // isRelayed reports whether l passes through a relay. The end that accepted l knows that
