@@ -48,7 +48,9 @@ func (c *Cluster) ReportRegistry(replicas []Replica, noNetwork []string) {
 		if client, ok := g.machine.(*core.Client); ok {
 			// The replicas are its seeds, and found a new ring once all of the old one have died.
 			client.TrustSeeds()
-			g.seeds.Hurry(false) // ends the backoff: trackContact restarts a search that is still needed
+			if client.Searching() {
+				g.seeds.LookUp()
+			}
 		}
 	})
 }
