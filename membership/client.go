@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/identity"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
@@ -79,6 +80,27 @@ func (c *Cluster) handshake() []byte {
 func (g *gossip) offerStandalone() {
 	if v := g.view.Load(); v.alone {
 		g.node.OfferStandalone(!g.cfg.Client && !g.joining(v, 1) && g.checkRouting() == nil)
+	}
+}
+
+// seekReplacement lets a client that has given up its ring load that of a seed. Its other links stay
+// restricted, because it may still route calls to old addresses that another cluster has taken.
+func (g *gossip) seekReplacement() {
+	client, ok := g.machine.(*core.Client)
+	if !ok {
+		return
+	}
+
+	var seeds [][16]byte
+	if client.MayAdopt() {
+		for _, a := range g.attempts {
+			seeds = append(seeds, a.instance)
+		}
+	}
+	g.identities.Exempt(seeds)
+
+	if client.TakeLookup() {
+		g.seeds.LookUp()
 	}
 }
 

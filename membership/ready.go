@@ -18,7 +18,7 @@ var ErrTooFewMembers = effect.ErrTooFewMembers
 // [ErrOut] if the node has left the ring or was removed, [ErrDuplicateID] if another process
 // has its ID, and [ErrTooFewMembers] if fewer than Config.MinMembers members are live. A
 // client also fails with ErrTooFewMembers until its first ring has arrived, and once no
-// member has answered it for about ten probe intervals. Once the node has begun to close, the
+// member has answered it for about 11 probe intervals. Once the node has begun to close, the
 // error wraps [transport.ErrClosed]. CheckRouting does not block.
 //
 // [CallKey] makes this check itself. [Cluster.Owner] and the other lookups always answer,

@@ -15,11 +15,14 @@ type Table struct {
 	mu    sync.Mutex
 	own   Claim
 	peers map[string]peerIdentity // by node ID
+
+	exempt [][16]byte // see [Table.Exempt]
 }
 
 // A peerIdentity describes the process behind the latest link to a node ID.
 type peerIdentity struct {
 	link     transport.LinkID
+	instance [16]byte
 	claim    Claim
 	claimed  bool
 	expected bool // it has the ID of a member, or has sent gossip, so it must send HELLO
@@ -28,6 +31,9 @@ type peerIdentity struct {
 func (t *Table) relate(p peerIdentity) Relation {
 	if !p.claimed && p.expected {
 		return Unidentified
+	}
+	if slices.Contains(t.exempt, p.instance) {
+		return t.own.WithoutIDs().relate(p.claim)
 	}
 	return t.own.relate(p.claim)
 }
@@ -63,7 +69,7 @@ func (t *Table) Track(link transport.LinkID, expected bool) Relation {
 	defer t.mu.Unlock()
 	p := t.peers[about.ID]
 	if p.link != link {
-		p = peerIdentity{link: link, expected: expected}
+		p = peerIdentity{link: link, instance: about.Instance, expected: expected}
 		p.claim, p.claimed = parseClaim(about.App)
 		if t.peers == nil {
 			t.peers = make(map[string]peerIdentity)
@@ -126,6 +132,25 @@ func (t *Table) SetOwn(c Claim) {
 		t.own = c
 		for _, p := range t.peers {
 			if old.relate(p.claim) != c.relate(p.claim) {
+				changed = append(changed, p.link)
+			}
+		}
+	}
+	t.mu.Unlock()
+	for _, link := range changed {
+		link.Review()
+	}
+}
+
+// Exempt replaces the list of the processes whose ring IDs are ignored, because this node is a
+// client that may adopt their ring. The table keeps the slice.
+func (t *Table) Exempt(instances [][16]byte) {
+	var changed []transport.LinkID
+	t.mu.Lock()
+	if old := t.exempt; !slices.Equal(old, instances) {
+		t.exempt = instances
+		for _, p := range t.peers {
+			if slices.Contains(old, p.instance) != slices.Contains(instances, p.instance) {
 				changed = append(changed, p.link)
 			}
 		}

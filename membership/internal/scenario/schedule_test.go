@@ -156,7 +156,11 @@ func (s *schedule) play(w *world) {
 		return
 	}
 
-	for _, checks := range [][]func(){{s.checkRollout, s.checkBacklog}, {s.checkMove, s.checkBursts, s.checkWorkload}} {
+	first := []func(){s.checkRollout, s.checkBacklog}
+	if s.dice.IntN(4) == 0 { // it erases the history, on which most schedules should build
+		first = append(first, s.checkReplacement)
+	}
+	for _, checks := range [][]func(){first, {s.checkMove, s.checkBursts, s.checkWorkload}} {
 		for range 7 {
 			s.step()
 			s.traffic()
@@ -168,7 +172,7 @@ func (s *schedule) play(w *world) {
 				return
 			}
 		}
-		pick(s.dice, s.cycleSeed, s.cycleSeed, s.strandSeed)()
+		pick(s.dice, s.cycleSeed, s.cycleSeed, s.cycleSeed, s.cycleSeed, s.strandSeed, s.strandSeed, s.replaceCluster)()
 		if !s.settle() {
 			return
 		}
