@@ -10,8 +10,9 @@ import (
 // its function may run until the server ends, so a graceful stop waits for each only for a limited time.
 // The endpoint's lock guards the fields.
 type asyncCasts struct {
-	running list.List   // of the times when they began, oldest first
-	timer   *time.Timer // wakes a draining server when their time has passed; may be nil
+	running  list.List   // of the times when they began, oldest first
+	timer    *time.Timer // wakes a draining server when their time has passed; may be nil
+	panicked int         // the functions in running that are about to crash the incarnation
 
 	// A draining server has waited only for them between these times. The second may lie in the future.
 	waitBegan, waitEnds time.Time
@@ -22,7 +23,7 @@ func (a *asyncCasts) len() int {
 	if a == nil {
 		return 0
 	}
-	return a.running.Len()
+	return a.running.Len() - a.panicked
 }
 
 // remaining returns the time until the functions that had begun by mark are older than limit. It is not
@@ -68,6 +69,17 @@ func (f From) endAsyncCast(function *list.Element) {
 	}
 	ep.mu.Unlock()
 	rouse(wake)
+}
+
+// noteAsyncPanic replaces endAsyncCast for a function that has panicked. The crash does not count it as
+// canceled, but a stop keeps waiting for it. Otherwise the program could exit before the crash is logged.
+func (f From) noteAsyncPanic(function *list.Element) {
+	if function == nil {
+		return
+	}
+	f.to.ep.mu.Lock()
+	defer f.to.ep.mu.Unlock()
+	f.to.asyncs.panicked++
 }
 
 // asyncWaitLocked returns the time for which a graceful stop would still wait for Async functions.

@@ -244,3 +244,33 @@ func TestAsyncFunctionReportsToItsStoppingServerOnce(t *testing.T) {
 		})
 	}
 }
+
+// A program may exit as soon as Stop returns, so the panic must be in the log by then.
+func TestStopReportsThePanicOfItsLastAsyncCast(t *testing.T) {
+	bubble(t, func(w *world) {
+		slowEnd := func(ctx context.Context, _ transport.RequestInfo) (context.Context, func(error), error) {
+			return ctx, func(error) { elapse(time.Millisecond) }, nil // lets the stop overtake the crash
+		}
+		j := new(journal)
+		k := w.node("c", func(c *transport.Config) {
+			c.Logger = j.logger()
+			c.Interceptors = []transport.Interceptor{{Incoming: slowEnd}}
+		})
+		p := &place{w, k, k}
+		server := p.start("worker", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, d time.Duration) (int, error) {
+				return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
+					elapse(d)
+					return explode(ctx)
+				})
+			})
+			return nil
+		})
+
+		want(p.t, cast(p, "worker", "work", time.Second), nil)
+		want(p.t, server.Stop(context.Background()), nil)
+		j.want(p.t, 1, "server crashed")
+		j.want(p.t, 0, "casts were canceled")
+		want(p.t, server.Err(), transport.ErrCrashed)
+	})
+}

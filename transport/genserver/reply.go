@@ -54,14 +54,16 @@ func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context)
 	go func() {
 		ended := false
 		defer func() {
-			from.endAsyncCast(function) // first, so that a crash does not count it as canceled
-			if !ended {
-				value := recover()
-				if from.call == nil {
-					from.endCast(&CrashError{Server: from.to.ep.name, Value: value})
-				}
-				from.crash(value)
+			if ended {
+				from.endAsyncCast(function)
+				return
 			}
+			value := recover()
+			from.noteAsyncPanic(function)
+			if from.call == nil {
+				from.endCast(&CrashError{Server: from.to.ep.name, Value: value})
+			}
+			from.crash(value)
 		}()
 		rep, err := fn(ctx)
 		switch {
