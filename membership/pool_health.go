@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,7 +37,8 @@ type PoolHealth struct {
 	Failing []string `json:"failing,omitempty"`
 	// DeadServers lists the servers that are not running, and fail the node's share of a pool: each has
 	// refused a pool's request within the last minute, or has crashed permanently and has the name of one
-	// of the node's pools. It is empty unless the node is in a pool.
+	// of the node's pools. It is empty unless the node is in a pool. A supervised server counts as crashed
+	// while its restart is taking longer than the call timeout, and as refusing the requests that wait for it.
 	DeadServers []string `json:"dead_servers,omitempty"`
 	// CrashedServers lists the other servers that have crashed permanently, if the node is in a pool or
 	// would be without a drain.
@@ -67,7 +69,7 @@ func (c *Cluster) PoolHealth() (h PoolHealth) {
 		return h
 	}
 
-	crashed := c.kernel.Stats().Dead
+	crashed := c.crashedServers(now)
 	switch {
 	case h.Drain != "": // the servers fail no request now, but would after a resume
 		h.CrashedServers = slices.Sorted(maps.Keys(crashed))
@@ -77,8 +79,42 @@ func (c *Cluster) PoolHealth() (h PoolHealth) {
 	return h
 }
 
+// A restartable is the service that package genserver registers for a GenServer. That package documents the method.
+type restartable interface {
+	Outage() (length time.Duration, hasMessages bool)
+}
+
+// crashedServers returns [transport.Stats.Dead], plus the supervised servers whose restart takes so long
+// that their calls time out. A supervisor with a backoff may retry indefinitely.
+func (c *Cluster) crashedServers(now time.Time) map[string]time.Time {
+	crashed := make(map[string]time.Time)
+	maps.Copy(crashed, c.kernel.Stats().Dead)
+
+	for _, name := range c.kernel.Names() {
+		if len(crashed) >= failuresMax {
+			break
+		}
+		if strings.HasPrefix(name, "$") { // such servers start on demand
+			continue
+		}
+		service, _ := c.kernel.Lookup(name)
+		server, ok := service.(restartable)
+		if !ok {
+			continue
+		}
+		switch length, hasMessages := server.Outage(); {
+		case length <= c.kernel.CallTimeout():
+		case hasMessages:
+			crashed[name] = now
+		default:
+			crashed[name] = time.Time{}
+		}
+	}
+	return crashed
+}
+
 // judgeServers returns the fields of a [PoolHealth] that concern the servers of a member of the given
-// pools. crashed is [transport.Stats.Dead].
+// pools. crashed is the result of crashedServers.
 func judgeServers(now time.Time, pools []string, crashed map[string]time.Time, missing []missingServer) (dead, idle, broken []string) {
 	for _, m := range missing {
 		dead, broken = append(dead, m.Server), append(broken, m.Pool)

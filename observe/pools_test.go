@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/observe"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -57,6 +59,51 @@ func TestCollectorReportsAnEmptyPoolAndADeadServer(t *testing.T) {
 		scrape(t, sender).check(t, samples{"pool_members{pool=mail}": 0, "pool_failing{pool=mail}": 0})
 		_ = sendMail(n2, 1)
 		scrape(t, sender).check(t, samples{"pool_members{pool=mail}": 0, "pool_failing{pool=mail}": 1})
+	})
+}
+
+// A supervisor with a backoff keeps retrying, and its child keeps its name and its mailbox meanwhile.
+func TestServerThatFailsToRestartIsDead(t *testing.T) {
+	withCluster(t, func(t *testing.T, n1, n2 *membership.Cluster) {
+		var outage atomic.Bool
+		connect := func(_ context.Context, s *genserver.Server) error {
+			if outage.Load() {
+				return errors.New("the database is down")
+			}
+			genserver.Handle(s, "send", func(context.Context, genserver.From, int) (int, error) { panic("bad input") })
+			return nil
+		}
+		top, err := genserver.Start(n1.Kernel(), "top", genserver.Supervise(genserver.Group{
+			Children: []genserver.Child{{Name: "smtp", Init: connect}},
+			Backoff:  transport.Backoff{Min: 10 * time.Millisecond, Max: time.Second},
+		}))
+		if err = errors.Join(err, n1.Pool("mail").Register(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		defer top.Kill()
+
+		send := func() {
+			_, _ = membership.CallPool[int](t.Context(), n2.Pool("mail"), membership.KeyCall{Server: "smtp", Event: "send"})
+		}
+		wantAfter := func(d time.Duration, want string) {
+			t.Helper()
+			elapse(d)
+			h := n1.PoolHealth()
+			if got := fmt.Sprint(h.DeadServers, h.CrashedServers); got != want {
+				t.Errorf("the dead and the crashed servers are %s, want %s", got, want)
+			}
+		}
+
+		outage.Store(true)
+		send()
+		wantAfter(4*time.Second, "[] []")
+		wantAfter(2*time.Second, "[] [smtp]")
+		send()
+		wantAfter(time.Second, "[smtp] []")
+		scrape(t, observe.NewCollector(n1)).check(t, samples{"server_dead{server=smtp}": 1})
+
+		outage.Store(false)
+		wantAfter(2*time.Second, "[] []")
 	})
 }
 

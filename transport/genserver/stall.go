@@ -14,15 +14,36 @@ import (
 // stallAfter is the length of a gap that blocked senders wait out.
 const stallAfter = time.Second
 
+// A gap is the time between two incarnations.
+type gap struct {
+	began time.Time
+	timer *time.Timer // stalls the mailbox
+}
+
+// Outage returns the time for which the server has been waiting for a successful restart, or 0, and
+// whether messages are waiting too. Package membership calls it through the kernel's registry.
+func (ep *endpoint) Outage() (length time.Duration, hasMessages bool) {
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	if ep.gap == nil {
+		return 0, false
+	}
+	waiting, _ := ep.box.waiting()
+	return time.Since(ep.gap.began), waiting > 0
+}
+
 // beginGapLocked records that an incarnation has ended. A failed Init continues the gap before it.
 func (ep *endpoint) beginGapLocked() {
 	if ep.gap == nil {
-		ep.gap = time.AfterFunc(stallAfter, ep.stall)
+		ep.gap = &gap{began: time.Now(), timer: time.AfterFunc(stallAfter, ep.stall)}
 	}
 }
 
 func (ep *endpoint) endGapLocked() {
-	stopTimer(&ep.gap)
+	if ep.gap != nil {
+		ep.gap.timer.Stop()
+		ep.gap = nil
+	}
 	ep.box.setStalled(false)
 }
 
