@@ -32,7 +32,7 @@ func (c Config) finder(addr string) (*discovery.Finder, error) {
 	}
 	config := discovery.Config{Seeds: c.Join, Discover: c.Discover, Own: []string{c.Addr, addr}, Verbatim: c.Network != nil}
 	if host, _, _ := net.SplitHostPort(c.Advertise); host != "" && !net.ParseIP(host).IsUnspecified() {
-		config.Own, config.Advertised = []string{c.Addr}, addr
+		config.Own = []string{c.Addr} // another node may be at the address that this one claims
 	}
 	f, err := discovery.New(config)
 	if err != nil {

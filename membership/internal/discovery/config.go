@@ -34,10 +34,6 @@ type Config struct {
 	// 0.0.0.0, stands for all addresses of this machine.
 	Own []string
 
-	// Advertised is an address that the node claims but may not have. It counts as the
-	// node's own for Answer.Nobody, but is yielded, because another node may be there.
-	Advertised string
-
 	// Verbatim disables the resolution of "name:port" seeds, for a network that resolves names
 	// itself.
 	Verbatim bool
@@ -59,12 +55,9 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	set(&c.Timeout, 15*time.Second)
-	set(&c.PauseMin, 500*time.Millisecond)
-	set(&c.PauseMax, max(10*time.Second, c.PauseMin))
-	set(&c.PauseLater, time.Minute)
-	if at, err := netip.ParseAddrPort(c.Advertised); err == nil {
-		c.Advertised = netip.AddrPortFrom(at.Addr().Unmap(), at.Port()).String() // as seeds are spelled
-	}
+	set(&c.PauseMin, DefaultPauseMin)
+	set(&c.PauseMax, max(DefaultPauseMax, c.PauseMin))
+	set(&c.PauseLater, DefaultPauseLater)
 	if c.Resolver == nil {
 		c.Resolver = net.DefaultResolver
 	}
@@ -102,6 +95,15 @@ func (c *Config) own() map[string]bool {
 		}
 	}
 	return own
+}
+
+// Spell returns an address as an [Answer] would list it.
+func Spell(addr string) string {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return addr
+	}
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port()).String()
 }
 
 // join returns the canonical form of an address.

@@ -17,8 +17,8 @@ type Answer struct {
 	// Addrs are to be dialed. They are in random order, and exclude the node's own.
 	Addrs []string
 	Err   error // the name that failed to resolve, and why; Addrs may hold those of other names
-	// Nobody reports that every seed has been resolved, and leads only to this node.
-	Nobody bool
+	// Resolved reports that the latest lookup of every seed has succeeded.
+	Resolved bool
 	// Complete reports that the first lookup of every seed has ended.
 	Complete bool
 
@@ -33,7 +33,6 @@ type Finder struct {
 	mu      sync.Mutex
 	hurry   bool
 	changed chan struct{} // closed when hurry changes
-	itself  map[string]bool
 }
 
 // New returns a Finder that starts at the fast pace. It fails if a seed is invalid.
@@ -43,26 +42,7 @@ func New(c Config) (*Finder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Finder{cfg: c, seeds: seeds, hurry: true, changed: make(chan struct{}), itself: make(map[string]bool)}, nil
-}
-
-// Itself records whether an address leads to this node, for example through NAT. The address
-// is still yielded, because it may later belong to another node.
-func (f *Finder) Itself(addr string, is bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if is {
-		f.itself[addr] = true
-	} else {
-		delete(f.itself, addr)
-	}
-}
-
-// others reports whether any of the addresses may belong to another node.
-func (f *Finder) others(addrs []string) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.ContainsFunc(addrs, func(addr string) bool { return !f.itself[addr] && addr != f.cfg.Advertised })
+	return &Finder{cfg: c, seeds: seeds, hurry: true, changed: make(chan struct{})}, nil
 }
 
 // Hurry sets the pace of the lookups. When hurry becomes true, all seeds are looked up at
@@ -90,18 +70,18 @@ func (f *Finder) Answers(ctx context.Context) iter.Seq[Answer] {
 			rng := rand.New(rand.NewPCG(f.cfg.Rand.Uint64(), f.cfg.Rand.Uint64()))
 			running.Go(func() { f.follow(ctx, s, rng, answers) })
 		}
-		nobody := make(map[string]bool)  // by seed, for its last answer
-		pending := make(map[string]bool) // the seeds whose first lookup is running
+		resolved := make(map[string]bool) // by seed, for its last answer
+		pending := make(map[string]bool)  // the seeds whose first lookup is running
 		for _, s := range f.seeds {
-			nobody[s.text], pending[s.text] = false, true
+			resolved[s.text], pending[s.text] = false, true
 		}
 		for {
 			select {
 			case <-ctx.Done():
 				return
 			case a := <-answers:
-				nobody[a.Seed] = !a.partial && a.Err == nil && !f.others(a.Addrs)
-				a.Nobody = !slices.Contains(slices.Collect(maps.Values(nobody)), false)
+				resolved[a.Seed] = !a.partial && a.Err == nil
+				a.Resolved = !slices.Contains(slices.Collect(maps.Values(resolved)), false)
 				if !a.partial {
 					delete(pending, a.Seed)
 				}
@@ -116,7 +96,7 @@ func (f *Finder) Answers(ctx context.Context) iter.Seq[Answer] {
 
 // follow looks up a seed repeatedly, until ctx is done.
 func (f *Finder) follow(ctx context.Context, s seed, rng *rand.Rand, answers chan<- Answer) {
-	p := pace{finder: f, rng: rng}
+	p := pacer{finder: f, pace: NewPace(f.cfg, rng)}
 	p.read()
 	send := func(a Answer) {
 		select {
@@ -154,44 +134,31 @@ func (f *Finder) arrange(addrs []string, rng *rand.Rand) []string {
 	return addrs
 }
 
-// A pace schedules the lookups of one seed.
-type pace struct {
+// A pacer waits between the lookups of one seed.
+type pacer struct {
 	finder  *Finder
-	rng     *rand.Rand
-	hurry   bool
+	pace    *Pace
 	changed <-chan struct{}
-	next    time.Duration // the next pause at the fast pace
 }
 
-// read loads the current pace, and starts with the shortest pause.
-func (p *pace) read() {
+// read changes to the finder's current pace, and returns the time until the next lookup.
+func (p *pacer) read() time.Duration {
 	p.finder.mu.Lock()
 	defer p.finder.mu.Unlock()
-	p.hurry, p.changed = p.finder.hurry, p.finder.changed
-	p.next = p.finder.cfg.PauseMin
+	p.changed = p.finder.changed
+	return p.pace.Change(p.finder.hurry)
 }
 
-// wait sleeps until the next lookup is due, and reports false if ctx is done first. Pauses
-// have a jitter of 50% either way, so that nodes that start together do not stay synchronized.
-func (p *pace) wait(ctx context.Context) bool {
-	for {
-		pause := p.finder.cfg.PauseLater
-		if p.hurry {
-			pause = p.next
-			p.next = min(2*p.next, p.finder.cfg.PauseMax)
-		}
-		timer := time.NewTimer(pause/2 + time.Duration(p.rng.Int64N(int64(pause)+1)))
+// wait sleeps until the next lookup is due, and reports false if ctx is done first.
+func (p *pacer) wait(ctx context.Context) bool {
+	for pause := p.pace.Pause(); pause > 0; pause = p.read() {
 		select {
-		case <-timer.C:
+		case <-time.After(pause):
 			return true
 		case <-ctx.Done():
-			timer.Stop()
 			return false
 		case <-p.changed:
-			timer.Stop()
-			if p.read(); p.hurry {
-				return true
-			}
 		}
 	}
+	return true
 }

@@ -26,7 +26,6 @@ type node struct {
 	open, peak int
 }
 
-func (n *node) Addr() string                                      { return "self:1" }
 func (n *node) Filter(context.Context) (replica.SeedFilter, bool) { return replica.SeedFilter{}, true }
 func (n *node) Record(string) (*liveness.Rec, bool)               { return nil, false }
 func (n *node) Alone() bool                                       { return true }
@@ -58,7 +57,7 @@ func search(t *testing.T, n *node, count int) (s *seeds.Search, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s = seeds.New(finder, true, time.Second)
+	s = seeds.New(finder, "self:1", true, time.Second)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx, n, slog.New(slog.DiscardHandler)) })
@@ -113,7 +112,7 @@ func TestEndOfFirstSearch(t *testing.T) {
 }
 
 func TestNodeWithoutSeedsIsEstablished(t *testing.T) {
-	if s := seeds.New(nil, true, time.Second); s.HasSeeds() || s.Searching() || !s.Established() {
+	if s := seeds.New(nil, "self:1", true, time.Second); s.HasSeeds() || s.Searching() || !s.Established() {
 		t.Errorf("has seeds %v, searching %v, established %v", s.HasSeeds(), s.Searching(), s.Established())
 	}
 }

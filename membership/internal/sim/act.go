@@ -25,7 +25,7 @@ const (
 	judges  // checks a broadcast, whose number takes the place of the step's
 	looks   // runs a seed search, given its number
 	leases  // answers the lease request of a host, given its index
-	follows // runs the client
+	follows // starts the client
 	beats   // renews the registration of a host, given its index
 	moments
 )
@@ -45,7 +45,7 @@ func (r *Run) alarm(arg uint64) {
 		r.world.Do(r.world.Hosts()[i], func(_ world.Process, now time.Time, out *effect.Output) { r.views[i].node.Leased(now, false, out) })
 		return
 	case follows:
-		r.driveClient()
+		r.world.Start(r.client.host)
 		return
 	case beats:
 		r.beat(r.world.Hosts()[i])

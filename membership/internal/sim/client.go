@@ -32,8 +32,6 @@ type client struct {
 	beside *world.Host
 	node   *core.Client
 	ring   map[string]uint16 // according to its events
-	turn   int               // of the seeds
-	done   bool              // it has been checked for the last time
 }
 
 // addClient adds the host of the plan's client, if there is one, after all others.
@@ -57,29 +55,6 @@ func (c *client) impair(w *world.World, on bool, a, b *world.Host, f world.Fault
 		w.Impair(a, b, f)
 	} else {
 		w.Mend(a, b, f)
-	}
-}
-
-// driveClient starts the client, and runs its seed search: one address a second, in turn.
-func (r *Run) driveClient() {
-	c := &r.client
-	if c.done {
-		return
-	}
-	r.world.Start(c.host)
-	r.world.Wake(r.world.Now()+second, alarm(0, follows))
-	if !c.node.Searching() {
-		return
-	}
-	c.turn++
-	addr := r.slots[c.turn%len(r.slots)].Addr
-	if r.published != nil {
-		addr = r.published[c.turn%len(r.slots)]
-	}
-	if to, _ := r.world.At(c.host, addr); to != nil && c.node.SeedFilter().WorthDialing(addr) {
-		r.world.Displace(c.host, to)
-		r.world.Connect(c.host, to)
-		r.world.Do(c.host, func(_ world.Process, now time.Time, out *effect.Output) { c.node.Rejoin(now, to.Node, out) })
 	}
 }
 
@@ -180,7 +155,6 @@ func removedMinority(client, n *core.Node, id string) bool {
 // endClient checks the client for the last time, and stops it before the idle traffic is counted.
 func (r *Run) endClient() {
 	if r.awaitClient(); r.client.host != nil {
-		r.client.done = true
 		r.world.Kill(r.client.host, false)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
@@ -16,12 +17,12 @@ import (
 const (
 	// Nodes that restarted from their disks search in a hurry: the longest pause, a dial
 	// that times out, and the meetings.
-	regroupsIn = lookMax*3/2 + 10*second
+	regroupsIn = discovery.DefaultPauseMax*3/2 + 10*second
 	// A replaced member must be found to be down first.
 	replacedIn = regroupsIn + 15*second
 	// Groups that miss no member, or only a few of many, search at the slow pace. Two
 	// rounds merge them.
-	mergesIn = 2 * (lookLater*3/2 + 10*second)
+	mergesIn = 2 * (discovery.DefaultPauseLater*3/2 + 10*second)
 )
 
 // deploy lets the cluster form, and then executes the steps in order.

@@ -149,6 +149,7 @@ func TestMinimizedRegressions(t *testing.T) {
 		"deployment-165001107756": "a pod is stalled while its ring joins another side",
 		"deployment-625403579840": "a pod dies before its record has spread",
 		"deployment-590295737649": "a contested eviction arrives through a third pod",
+		"deployment-1798762067":   "a pod that starts meets both sides of a fork at once",
 		"deployment-12056119619":  "a mutual eviction arrives just after a new epoch",
 		"forks-932079381144":      "one Welcome deletes a record, and brings an older one",
 		"forks-612508214086":      "a node joins a side just before that merges with a third ring",

@@ -17,7 +17,6 @@ const timings = 500
 // A node counts its side from evidence that can be outdated or ambiguous. The run is then counted, and must keep every invariant.
 func TestMisjudgedSidesAreCounted(t *testing.T) {
 	tests := []struct{ name, file string }{
-		{"a Fork arrives after its receiver has joined the sender's side", "deployment-1798762067"},
 		{"an opponent has just joined the node's side", "deployment-1798764837"},
 		// A node has one link per ID, so it cannot count the process on its own side. It cannot count the
 		// process of its liveness record instead: if that one is dead, neither side would ever yield.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
@@ -151,7 +152,7 @@ func (r *Run) awaitSearches() {
 	if !slices.ContainsFunc(r.plan.Hosts, func(h Host) bool { return len(h.Join) > 0 }) {
 		return
 	}
-	const round = lookLater*3/2 + 10*second // the longest pause, a dial and a meeting
+	const round = discovery.DefaultPauseLater*3/2 + 10*second // the longest pause, a dial and a meeting
 	most := time.Duration(len(r.plan.Hosts)+1) * round
 	if _, in := r.await(most, func() bool { return r.world.Now() >= max(r.changed, r.plan.End)+round }); !in {
 		r.fail(Heals, "the rings still change %v after the last fault", most)

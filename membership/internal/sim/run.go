@@ -28,7 +28,7 @@ type Run struct {
 	incarnations map[incarnation]bool
 	orders       map[order]bool
 	calls        []call
-	searches     []search      // by host
+	searches     []seeker      // by host, including that of the client
 	cause        *world.Cause  // of the step that is watched
 	flapping     map[int]bool  // steps whose paths are cut now
 	helped       map[pair]bool // lost pairs that the operator has reconnected
@@ -53,7 +53,7 @@ type trouble struct {
 // its first violation, or nil if there is none.
 func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	r := &Run{
-		plan: p, views: make([]view, len(p.Hosts)), trouble: make([]trouble, len(p.Hosts)), searches: make([]search, len(p.Hosts)), ledger: newLedger(),
+		plan: p, views: make([]view, len(p.Hosts)), trouble: make([]trouble, len(p.Hosts)), searches: make([]seeker, len(p.Hosts)+1), ledger: newLedger(),
 		incarnations: make(map[incarnation]bool), flapping: make(map[int]bool), orders: make(map[order]bool), epochs: make(map[uint64]*message.Epoch),
 		helped: make(map[pair]bool),
 	}
@@ -152,6 +152,7 @@ func (r *Run) boot(h *world.Host, now time.Time, s effect.State, rng *rand.Rand,
 	c := r.plan.Core
 	if h == r.client.host {
 		r.client.node, r.client.ring = core.NewClient(now, c, h.Node, message.DefaultRing, rng), make(map[string]uint16)
+		r.startSearch(h, r.client.node, r.client.node.Tables())
 		return r.client.node
 	}
 	c.Durable = !h.Disk.None

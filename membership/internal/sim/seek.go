@@ -2,72 +2,79 @@ package sim
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
-	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
+	"github.com/clusterluck/clusterluck/membership/internal/search"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
-// The pace of a seed search, as in packages discovery and membership.
-const (
-	lookMin     = second / 2  // the first pause between lookups while [core.Node.Searching] holds
-	lookMax     = 10 * second // up to which that pause doubles
-	lookLater   = 60 * second // the pause otherwise
-	seedStagger = 50 * time.Millisecond
-)
+// errDial is the outcome of an attempt that gets no link.
+var errDial = errors.New("the dial has failed")
 
-// A search drives a node as package membership does for Config.Join. It supplies the
-// timers and the dials; the node decides when to hurry and which addresses to dial.
-type search struct {
-	rng      *rand.Rand
-	number   int           // of the current alarm; earlier ones are ignored; 0 if the host has no seeds
-	hurry    bool          // the last result of Searching
-	pause    time.Duration // after the next lookup, while in a hurry
-	due      time.Duration // of the next lookup
-	queue    []string      // addresses of the last lookup that are not dialed yet
-	recheck  bool          // the last lookup may still dial an address that has led to a live member
-	referral string        // the address that a seed has named last
-	attempts []*attempt
-	contacts map[string]replica.Contact // by address
+// A searcher is a member or a client, as the seed search uses it.
+type searcher interface {
+	Isolated() bool
+	Searching() bool
+	SeedFilter() replica.SeedFilter
+	Rejoin(now time.Time, node string, out *effect.Output) message.Ticket
 }
 
-// An attempt is a dial of a seed address, and the meeting that follows it.
+// A seeker drives the seed search of a host, as package seeds does. It supplies the timers and the dials.
+type seeker struct {
+	host   *world.Host
+	node   searcher
+	tables *core.Node
+	links  map[string]bool
+
+	machine  *search.Machine // nil if the host has no seeds
+	rng      *rand.Rand
+	number   int // of the current alarm; earlier ones are ignored
+	pace     *discovery.Pace
+	hurry    bool          // the pace is the fast one
+	due      time.Duration // of the next lookup
+	attempts []*attempt
+}
+
+// An attempt is the execution of a [search.Attempt].
 type attempt struct {
-	addr   string
+	search.Attempt
 	to     *world.Host    // nil if the address is silent
 	until  time.Duration  // when the dial times out
 	ticket message.Ticket // of the meeting; 0 until there is a link
 }
 
 // asked reports whether t is a meeting that the search has in flight.
-func (s *search) asked(t message.Ticket) bool {
+func (s *seeker) asked(t message.Ticket) bool {
 	return t != 0 && slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.ticket == t })
 }
 
-// postpone sets the time of the next lookup.
-func (s *search) postpone(now time.Duration) {
-	pause := lookLater
-	if s.hurry {
-		pause = s.pause
-		s.pause = min(2*s.pause, lookMax)
-	}
-	s.due = now + pause/2 + time.Duration(s.rng.Int64N(int64(pause)))
+// monotonic returns the time of the searches, which the skew of a host's clock does not affect.
+func (r *Run) monotonic() time.Time { return time.Unix(0, int64(r.world.Now())) }
+
+// hasSeeds reports whether the member of a host has any seeds.
+func (r *Run) hasSeeds(h *world.Host) bool {
+	return len(r.plan.Hosts[h.Index].Join) > 0 || r.plan.Platform.hasDNS()
 }
 
-// seeks begins the search of a process that was started.
-func (r *Run) seeks(h *world.Host, v *view) {
-	s := &r.searches[h.Index]
-	if len(r.plan.Hosts[h.Index].Join) == 0 && !r.plan.Platform.hasDNS() {
-		return
-	}
+// startSearch begins the search of a process that was started.
+func (r *Run) startSearch(h *world.Host, node searcher, tables *core.Node) {
 	rng := rand.New(rand.NewPCG(r.plan.Seed, uint64(h.Index)<<32|uint64(h.Boots())))
-	*s = search{rng: rng, number: s.number, hurry: v.node.Searching(), pause: lookMin, contacts: make(map[string]replica.Contact)}
+	config := search.Config{Addr: h.Addr, Newcomer: h != r.client.host && tables.Alone(), Period: second}
+
+	s := &r.searches[h.Index]
+	*s = seeker{
+		host: h, node: node, tables: tables, links: make(map[string]bool),
+		machine: search.New(r.monotonic(), config), rng: rng, number: s.number,
+		pace: discovery.NewPace(discovery.Config{}, rng), hurry: true,
+	}
 	r.wakeSearch(h, 0)
 }
 
@@ -75,12 +82,15 @@ func (r *Run) seeks(h *world.Host, v *view) {
 func (r *Run) wakeSearch(h *world.Host, after time.Duration) {
 	s := &r.searches[h.Index]
 	s.number++
-	r.world.Wake(r.world.Now()+after, alarm(s.number*len(r.plan.Hosts)+h.Index, looks))
+	r.world.Wake(r.world.Now()+after, alarm(s.number*len(r.searches)+h.Index, looks))
 }
 
 // lookUp returns the seed addresses of a host. In a deployment they may be outdated.
 func (r *Run) lookUp(h *world.Host) (addrs []string) {
-	if r.plan.Platform.hasDNS() {
+	if h == r.client.host && r.published != nil {
+		return slices.Clone(r.published)
+	}
+	if h == r.client.host || r.plan.Platform.hasDNS() {
 		return r.otherPods(h)
 	}
 	if r.plan.Seeding == VirtualSeed {
@@ -98,165 +108,144 @@ func (r *Run) lookUp(h *world.Host) (addrs []string) {
 	return addrs
 }
 
-// search runs the lookups, dials and meetings that are due in a host's search.
+// search runs the lookup, the dial and the meetings that are due in a host's search.
 func (r *Run) search(arg int) {
-	h := r.world.Hosts()[arg%len(r.plan.Hosts)]
-	s := &r.searches[h.Index]
-	if s.number != arg/len(r.plan.Hosts) || !h.Running() {
+	s := &r.searches[arg%len(r.searches)]
+	h := s.host
+	if s.number != arg/len(r.searches) || !h.Running() {
 		return
 	}
 	if h.Stalled() {
 		r.wakeSearch(h, second)
 		return
 	}
-	now := r.world.Now()
-	if now >= s.due {
-		s.queue, s.recheck = r.lookUp(h), true
-		s.rng.Shuffle(len(s.queue), func(i, j int) { s.queue[i], s.queue[j] = s.queue[j], s.queue[i] })
-		s.postpone(now)
+
+	if r.world.Now() >= s.due {
+		addrs := r.lookUp(h)
+		s.rng.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+		s.machine.Found(search.Lookup{Addrs: addrs, Complete: true, Resolved: true})
+		s.due = r.world.Now() + s.pace.Pause()
 	}
-	s.attempts = slices.DeleteFunc(s.attempts, func(a *attempt) bool { return a.ticket == 0 && now >= a.until })
-	r.dialSeed(h, s)
+
+	now := r.monotonic()
+	if s.machine.NeedsFilter(now) {
+		s.machine.SetFilter(s.node.SeedFilter())
+	}
+	if next, ok := s.machine.Next(now); ok {
+		r.dialSeed(h, next)
+	}
+	r.wakeSearch(h, r.searchPause(s))
+
 	for _, a := range slices.Clone(s.attempts) {
-		if v := &r.views[h.Index]; a.ticket == 0 && a.to != nil && v.links[a.to.Node] {
-			r.world.Do(h, func(_ world.Process, now time.Time, out *effect.Output) {
-				r.world.Logf("%s tries to join through seed %s", h.Node, a.to.Node)
-				r.Stats.Searches++
-				a.ticket = v.node.Rejoin(now, a.to.Node, out)
-			})
+		switch {
+		case a.ticket != 0:
+		case a.to != nil && s.links[a.to.Node]:
+			r.meetSeed(h, a)
+		case r.world.Now() >= a.until:
+			r.endAttempt(h, a, search.Outcome{Err: errDial})
 		}
 	}
-	wait := max(s.due-now, 0)
-	if len(s.queue) > 0 {
-		wait = min(wait, seedStagger)
-	}
-	r.wakeSearch(h, wait)
 }
 
-// dialSeed dials the next queued address that the node considers worth it.
-func (r *Run) dialSeed(h *world.Host, s *search) {
-	if len(s.queue) == 0 {
+// searchPause returns the time until a search's next lookup, attempt or timeout.
+func (r *Run) searchPause(s *seeker) time.Duration {
+	pause := s.due - r.world.Now()
+	if turn, ok := s.machine.Due(r.monotonic()); ok {
+		pause = min(pause, turn.Sub(r.monotonic()))
+	}
+	for _, a := range s.attempts {
+		if a.ticket == 0 {
+			pause = min(pause, a.until-r.world.Now())
+		}
+	}
+	return max(pause, 0)
+}
+
+// dialSeed starts an attempt.
+func (r *Run) dialSeed(h *world.Host, next search.Attempt) {
+	s := &r.searches[h.Index]
+	to, silent := r.world.At(h, r.resolve(next.Addr, s.rng))
+	a := &attempt{Attempt: next, to: to, until: r.world.Now() + r.world.DialTimeout}
+	s.attempts = append(s.attempts, a)
+	if silent {
 		return
 	}
-	filter := r.views[h.Index].node.SeedFilter()
-	for len(s.queue) > 0 {
-		addr := s.queue[0]
-		s.queue = s.queue[1:]
-		if !filter.WorthDialing(addr) || slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.addr == addr }) {
-			continue
-		}
-		if filter.Live(s.contacts[addr]) {
-			if !s.recheck {
-				continue
-			}
-			s.recheck = false
-		}
-		backend := r.resolve(addr, s.rng)
-		if !filter.WorthDialing(backend) {
-			continue // the handshake shows a live member
-		}
-		to, silent := r.world.At(h, backend)
-		if to == nil && !silent || to != nil && to.Node == h.Node {
-			continue // refused at once
-		}
-		s.attempts = append(s.attempts, &attempt{addr: addr, to: to, until: r.world.Now() + r.world.DialTimeout})
-		if to == nil {
-			return
-		}
-		// A link to a node of another ring never keeps out the member with that ID.
-		displaced := r.plan.Slots > 0 && !r.plan.Hosts[to.Index].Foreign && r.world.Displace(h, to)
-		if displaced || !r.views[h.Index].links[to.Node] {
-			r.world.Connect(h, to)
-		}
+	if to == nil || to.Node == h.Node {
+		r.endAttempt(h, a, search.Outcome{Self: to == h, Err: errDial})
 		return
 	}
+
+	// A link to a node of another ring never keeps out the member with that ID.
+	mayDisplace := h == r.client.host || r.plan.Slots > 0 && !r.plan.Hosts[to.Index].Foreign
+	displaced := mayDisplace && r.world.Displace(h, to)
+	if displaced || !s.links[to.Node] {
+		r.world.Connect(h, to)
+	}
+
+	// A client must know that a link is a seed's before the first message, which can arrive with the link.
+	if h == r.client.host {
+		r.meetSeed(h, a)
+	}
+}
+
+// meetSeed continues an attempt whose address has led to a node.
+func (r *Run) meetSeed(h *world.Host, a *attempt) {
+	s := &r.searches[h.Index]
+	rec, known := s.tables.Records().Get(a.to.Node)
+	entry, _ := s.tables.Entries().Get(a.to.Node)
+	liveMember := known && rec.Status == liveness.Alive && entry.Present(s.tables.Settings().Policy)
+	if a.Recheck && liveMember {
+		r.endAttempt(h, a, search.Outcome{Node: a.to.Node, Rec: rec})
+		return
+	}
+	r.world.Do(h, func(_ world.Process, now time.Time, out *effect.Output) {
+		r.world.Logf("%s tries to join through seed %s", h.Node, a.to.Node)
+		r.Stats.Searches++
+		a.ticket = s.node.Rejoin(now, a.to.Node, out)
+	})
+}
+
+// endAttempt passes the outcome of an attempt to the search.
+func (r *Run) endAttempt(h *world.Host, a *attempt, o search.Outcome) {
+	s := &r.searches[h.Index]
+	s.attempts = slices.DeleteFunc(s.attempts, func(other *attempt) bool { return other == a })
+	s.machine.Finish(r.monotonic(), a.Attempt, o)
+	r.wakeSearch(h, 0)
 }
 
 // followSearch updates the search of a host after a step of its node.
-func (r *Run) followSearch(h *world.Host, v *view, c *world.Cause, done []effect.Done) {
+func (r *Run) followSearch(h *world.Host, c *world.Cause, done []effect.Done) {
 	s := &r.searches[h.Index]
-	if s.number == 0 {
+	if s.machine == nil {
 		return
 	}
-	wake := false
-	if hurry := v.node.Searching(); hurry != s.hurry {
-		s.hurry, s.pause, s.due, wake = hurry, lookMin, r.world.Now(), true
-		if !hurry {
-			s.postpone(s.due)
-		}
+	if c.What == world.LinkUp || c.What == world.LinkDown {
+		s.links[c.Node] = c.What == world.LinkUp
 	}
-	s.attempts = slices.DeleteFunc(s.attempts, func(a *attempt) bool {
-		if a.to != nil && a.ticket == 0 && c.Node == a.to.Node {
-			wake = wake || c.What == world.LinkUp
-			return c.What == world.DialFailed
-		}
-		i := slices.IndexFunc(done, func(d effect.Done) bool { return d.Ticket == a.ticket })
-		if i < 0 {
-			return false
-		}
-		if referral, ok := errors.AsType[*effect.Referral](done[i].Err); ok && a.addr != s.referral {
-			s.referral, wake = referral.Addr, true
-			s.queue = append(s.queue, referral.Addr)
-		}
-		if rec, ok := v.node.Records().Get(a.to.Node); ok && done[i].Err == nil {
-			s.contacts[a.addr] = replica.Contact{Node: rec.Node, Epoch: rec.Epoch}
-		}
-		return true
-	})
-	if wake {
+	if !s.machine.Reached() && !s.node.Isolated() {
+		s.machine.NoteContact(r.monotonic())
 		r.wakeSearch(h, 0)
 	}
-}
+	if h == r.client.host && r.client.node.TakeLookup() {
+		s.hurry = false // so that the fast pace begins again
+	}
+	if hurry := s.machine.Hurry(r.monotonic(), s.node.Searching()); hurry != s.hurry {
+		s.hurry = hurry
+		s.due = r.world.Now() + s.pace.Change(hurry)
+		r.wakeSearch(h, 0)
+	}
 
-// checkReturn checks that a seed search never readmits a removed node (I7). A node may
-// supersede its own removal only in a meeting that an operator requested.
-func (r *Run) checkReturn(h *world.Host, c *world.Cause, w *written) {
-	if w.op.Reason != placement.Met || w.key != h.Node {
-		return
-	}
-	switch m := c.Msg.(type) {
-	case *message.Meet:
-		if !m.Auto {
-			return
-		}
-	case *message.Welcome:
-		if !r.searches[h.Index].asked(m.Ticket) {
-			return
-		}
-	default:
-		return
-	}
-	last := r.ledger.lasting(w.key, func(o *written) bool { return w.before.has(o.index) })
-	for _, p := range [...]placement.Policy{placement.Latest, placement.AddWins, placement.RemoveWins} {
-		if len(last) == 0 || !r.expelled(winner(last, p).op) || r.collected(winner(last, p)) {
-			return
+	for _, a := range slices.Clone(s.attempts) {
+		dialed := a.to != nil && a.ticket == 0 && c.Node == a.to.Node
+		i := slices.IndexFunc(done, func(d effect.Done) bool { return d.Ticket == a.ticket })
+		switch {
+		case dialed && c.What == world.LinkUp:
+			r.wakeSearch(h, 0)
+		case dialed && c.What == world.DialFailed:
+			r.endAttempt(h, a, search.Outcome{Err: errDial})
+		case a.ticket != 0 && i >= 0:
+			rec, _ := s.tables.Records().Get(a.to.Node)
+			r.endAttempt(h, a, search.Outcome{Node: a.to.Node, Rec: rec, Err: done[i].Err})
 		}
 	}
-	r.fail(Fence, "%s rejoined through a seed, although it has seen %v", h.Node, last)
-}
-
-// expelled reports whether an operation removes a node that must not rejoin automatically.
-func (r *Run) expelled(op placement.Op) bool {
-	return op.Reason == placement.Removed || op.Reason == placement.Evicted && !r.plan.Core.AutoReadmit
-}
-
-// astray describes a node that is standalone although one of its seeds is running, or returns
-// "" if there is none.
-func (r *Run) astray() string {
-	for _, h := range r.world.Hosts() {
-		v := &r.views[h.Index]
-		if !h.Running() || !v.node.Alone() || v.node.StaysOut() {
-			continue
-		}
-		for _, i := range r.plan.Hosts[h.Index].Join {
-			to := r.world.Hosts()[i]
-			if to == h || !to.Running() || r.views[i].node.StaysOut() || r.hadDuplicate(to) || r.hadDuplicate(h) {
-				continue
-			}
-			if o := r.views[i].node; o.Ring() == "" || v.node.Ring() == "" || o.Ring() == v.node.Ring() {
-				return fmt.Sprintf("%s is standalone, although it has the seed %s", h.Node, to.Node)
-			}
-		}
-	}
-	return ""
 }

@@ -90,6 +90,7 @@ func changedBucket[V merkle.Item](old, cur []V, yield func(V, V) bool) bool {
 func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if h == r.client.host {
 		r.watchClient(out)
+		r.followSearch(h, c, out.Done)
 		return
 	}
 	v := &r.views[h.Index]
@@ -134,7 +135,7 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	}
 
 	v.advance()
-	r.followSearch(h, v, c, out.Done)
+	r.followSearch(h, c, out.Done)
 }
 
 // noteCause records the input of a node's step.
@@ -143,7 +144,9 @@ func (r *Run) noteCause(h *world.Host, v *view, c *world.Cause) {
 	switch {
 	case c.What == world.Boot:
 		r.booted(h, v)
-		r.seeks(h, v)
+		if r.hasSeeds(h) {
+			r.startSearch(h, v.node, v.node)
+		}
 	case c.What == world.LinkUp || c.What == world.LinkDown:
 		v.links[c.Node] = c.What == world.LinkUp
 	case c.What == world.Saved && c.Err != nil:
