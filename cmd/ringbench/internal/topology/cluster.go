@@ -35,6 +35,18 @@ func (p *parser) fromCluster(c placement) error {
 	return nil
 }
 
+// findClusterTable returns the clusterluck command whose output starts with head, or "", and the
+// header of its table.
+func findClusterTable(head []line) (command string, header line) {
+	for i := range head {
+		// A sentence may precede the table, and several in the output of status.
+		if command := clusterCommand(head, i); command != "" && i <= 1 || command == "status" {
+			return command, head[i]
+		}
+	}
+	return "", line{}
+}
+
 // clusterCommand returns the clusterluck command that prints the table whose header is
 // head[i], or "".
 func clusterCommand(head []line, i int) string {

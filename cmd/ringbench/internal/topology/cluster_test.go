@@ -65,6 +65,7 @@ func TestStatusIsReadAmongNotesAndOtherTables(t *testing.T) {
 	want := []hashring.Node{{ID: "a", Weight: 3}, {ID: "b", Weight: 3}}
 	for name, text := range map[string]string{
 		"a table below":            sentence + "\n" + statusTable + "\n" + pools,
+		"no-break spaces":          strings.ReplaceAll(statusTable, " ", "\u00a0") + "\nPOOL  MEMBER    OWNS\nmail  a       100.0%\n",
 		"notes below":              sentence + "\n" + statusTable + "pool mail has no member\n\npools: cache (1)\n",
 		"notes above":              sentence + "pool mail has no member\npool cache has 1 member\n\n" + statusTable,
 		"odd names of pools":       strings.Replace(statusTable, "cache, mail", "#chan, two  spaces", 1),

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -89,12 +90,21 @@ func (p *parser) list() error {
 	if err != nil {
 		return err
 	}
-	for i := range head {
-		// A sentence may precede the table, and several in the output of status.
-		if command := clusterCommand(head, i); command != "" && i <= 1 || command == "status" {
-			return p.clusterTable(text, command, head[i])
-		}
+	if command, header := findClusterTable(head); command != "" {
+		return p.clusterTable(text, command, header)
 	}
+
+	// A table that was copied from a web page or a chat is aligned with no-break spaces. The general
+	// reader would skip it as a title, and take the table of pools below it for the nodes.
+	plainSpaces := strings.NewReplacer("\u00a0", " ")
+	respaced := slices.Clone(head)
+	for i, l := range head {
+		respaced[i].text = plainSpaces.Replace(l.text)
+	}
+	if command, header := findClusterTable(respaced); command != "" {
+		return p.clusterTable(plainSpaces.Replace(text), command, header)
+	}
+
 	switch {
 	case len(head) == 0:
 		return p.plain(text)
