@@ -17,7 +17,7 @@ import (
 
 // Every schedule of TestSchedules ends with one workload. These have no earlier steps, and so cost little.
 func TestSchedulesOfWorkloads(t *testing.T) {
-	runSchedules(t, "workloads", testenv.Size[uint64](8, 150, 1000), func(s *schedule, w *world) {
+	runSchedules(t, "workloads", testenv.Size[uint64](16, 150, 1000), func(s *schedule, w *world) {
 		if !s.deploy(w) {
 			return
 		}
@@ -37,7 +37,7 @@ type sender struct {
 
 // checkWorkload draws a workload, and checks that graceful stops of its workers fail no call and lose no job.
 func (s *schedule) checkWorkload() {
-	if len(s.routing()) == 0 || s.Failed() {
+	if len(s.routing()) == 0 || s.t.Failed() {
 		return
 	}
 	staff := &staff{schedule: s, workload: drawWorkload(s.dice), store: storetest.NewMemory()}
@@ -185,7 +185,7 @@ func (s *staff) checkJobs(senders []sender, remaining []*process) {
 
 // checkSilentWorker checks that a sender which only casts notices a worker that is paused or cut off.
 func (s *staff) checkSilentWorker() {
-	if s.Failed() {
+	if s.t.Failed() {
 		return
 	}
 	s.workload = workload{program: "service.Run", handler: "plain", onward: "nothing", request: pick(s.dice, jobHeader, 30<<10)}
@@ -204,7 +204,7 @@ func (s *staff) checkSilentWorker() {
 		s.Network().Cut(from.config.ID, silent.id)
 	}
 	const casts, pause = 100, 250 * time.Millisecond
-	for i := 0; i < casts && !s.Failed(); i++ {
+	for i := 0; i < casts && !s.t.Failed(); i++ {
 		began := time.Now()
 		s.send(from, key, 0, false)
 		if took := time.Since(began); took > 10*time.Second {

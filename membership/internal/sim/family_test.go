@@ -2,6 +2,8 @@ package sim_test
 
 import (
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -97,6 +99,7 @@ func TestForkRegressions(t *testing.T) {
 		"a third ring inserts the members of the larger side":   612508203001,
 		"one Welcome collects an entry, and brings a new one":   612508202053,
 		"the same, among five members":                          612508208945,
+		"one Welcome deletes a record, and brings an older one": 932079381144,
 		"a node joins a side that has merged with a third ring": 612508201173,
 		"an exit carries a join that was collected":             999697670669,
 		"the same, after a reload":                              999697676559,
@@ -141,7 +144,8 @@ func TestSavedRegressions(t *testing.T) {
 }
 
 // Each plan was minimized with its bug injected, and its seed is a timing that has the race. Other timings
-// may have it after a change of the protocol or of the seed search.
+// may have it after a change of the protocol or of the seed search. The seed that found the bug, which
+// names the file, runs too.
 func TestMinimizedRegressions(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for file, name := range map[string]string{
@@ -151,7 +155,6 @@ func TestMinimizedRegressions(t *testing.T) {
 		"deployment-590295737649": "a contested eviction arrives through a third pod",
 		"deployment-1798762067":   "a pod that starts meets both sides of a fork at once",
 		"deployment-12056119619":  "a mutual eviction arrives just after a new epoch",
-		"forks-932079381144":      "one Welcome deletes a record, and brings an older one",
 		"forks-612508214086":      "a node joins a side just before that merges with a third ring",
 		"forks-612508214464":      "a late Welcome makes the side reload after two joins",
 		"forks-612508216778":      "a node enters a side by a merge, and broadcasts",
@@ -160,7 +163,6 @@ func TestMinimizedRegressions(t *testing.T) {
 		"forks-409691054820":      "a former member's new ring has evicted a duplicate",
 		"forks-662145312370":      "a merge brings back a removal and an old verdict",
 		"forks-60415728402":       "a side insists on a tombstone that the other ignores",
-		"forks-60415731852":       "a side with a removal follows the other",
 		"forks-60415736122":       "a node merges its exit in a later epoch",
 		"forks-60415725019":       "a node merges its exit, changes sides, and reports both exits",
 		"mixed-337604189748":      "the client refuses a removed member without a majority",
@@ -179,6 +181,16 @@ func TestMinimizedRegressions(t *testing.T) {
 		"mixed-138521560060":      "a merged ring reloads, and keeps its confirmed changes",
 		"faults-107280":           "a node restarts with its exits",
 	} {
+		familyName, digits, _ := strings.Cut(file, "-")
+		seed := testenv.Must(strconv.ParseUint(digits, 10, 64))
+		draw := family(t, familyName).Draw
+		if familyName == "faults" {
+			draw = sim.DrawFaults // the seed is from before the variations
+		}
+		if failure := playStrictly(draw(seed)); failure != nil {
+			t.Errorf("%s, as drawn: %v", name, failure)
+		}
+
 		plan := saved(t, file)
 		for range testenv.Size(1, 20, 20) {
 			if failure := playStrictly(plan); failure != nil {

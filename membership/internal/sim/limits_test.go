@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
@@ -98,6 +99,36 @@ func TestViolationInAForkNeedsACommand(t *testing.T) {
 			plan.Steps = slices.DeleteFunc(plan.Steps, func(s sim.Step) bool { return s.Do == tt.command })
 			if failure := playStrictly(plan); failure != nil {
 				t.Errorf("without the command %v: %v", tt.command, failure)
+			}
+		})
+	}
+}
+
+// These plans guard against fixed bugs, but their commands meet the same limit in some timings. They may
+// violate no other invariant, must always converge, and must keep every invariant in some timing.
+func TestRegressionsThatCanMeetTheLimit(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	tests := []struct {
+		name, file string
+		limit      sim.Invariant
+	}{
+		{"a side with a removal follows the other", "forks-60415731852", sim.NothingLost},
+		{"one Welcome deletes a record, and brings an older one", "forks-932079381144", sim.NoReturn},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			plan, passed := saved(t, tt.file), false
+			for range 20 {
+				failure := playStrictly(plan)
+				if failure == nil {
+					passed = true
+				} else if failure.Broke != tt.limit || !sim.Converges(plan) {
+					t.Errorf("got %v, want at most a violation of %v in a cluster that converges", failure, tt.limit)
+				}
+				plan.Seed++
+			}
+			if !passed {
+				t.Error("no timing keeps every invariant")
 			}
 		})
 	}
