@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270102082528-06e14d643960
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270102104413-90ccc63b0ae0
+	github.com/clusterluck/clusterluck v0.0.0-20270102225200-cf9b49808c28
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270102225200-cf9b49808c28
 	github.com/zeebo/xxh3 v1.2.1
 )
 
