@@ -5,7 +5,8 @@
 // package is allowed. The other files check the tree against them:
 //
 //   - modules: every go.mod is known, its go line, requirements and replaces
-//     are as the table says, and go.work lists it or must not;
+//     are as the table says, and go.work lists it or must not; a package that
+//     two modules share by a copy is the same in both;
 //   - imports: the dependency rules of docs/internals/architecture.md, the packages
 //     that must not use the network, the clock or a lock, and the modules that are
 //     linked;
