@@ -50,8 +50,8 @@ func TestClientWaitsForItsRingByHowThatStopped(t *testing.T) {
 		}, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withClient(t, 3, nil, func(w *world, client *membership.Cluster) {
-				client = w.Restart("web")
+			withClient(t, 3, nil, func(w *world, _ *membership.Cluster) {
+				client := w.Restart("web")
 				started := time.Now()
 				w.WaitAgree()
 				w.wantRouted(client, "n1")
