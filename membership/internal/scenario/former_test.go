@@ -5,15 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
+var failuresOfN3 = map[string]func(*world){
+	"stopped": func(w *world) { w.Node("n3").Close() },
+	"killed":  func(w *world) { w.Kill("n3") },
+	"silent":  func(w *world) { w.Partition("n3") },
+}
+
 func TestCastsToAFormerMemberAreDropped(t *testing.T) {
-	failures := map[string]func(*world){
-		"stopped": func(w *world) { w.Node("n3").Close() },
-		"killed":  func(w *world) { w.Kill("n3") },
-		"silent":  func(w *world) { w.Partition("n3") },
-	}
 	remove := func(id string) func(*world) {
 		return func(w *world) { w.ok("remove", w.Node("n2").Remove(w.Context(), id)) }
 	}
@@ -26,7 +28,7 @@ func TestCastsToAFormerMemberAreDropped(t *testing.T) {
 		{"the sender is removed", "n1", remove("n1")},
 		{"the sender leaves", "n1", func(w *world) { w.leave("n1") }},
 	}
-	for name, fail := range failures {
+	for name, fail := range failuresOfN3 {
 		for _, exit := range exits {
 			for _, delay := range []time.Duration{time.Millisecond, time.Minute} {
 				t.Run(name+"/"+exit.name+"/"+delay.String(), func(t *testing.T) {
@@ -39,17 +41,51 @@ func TestCastsToAFormerMemberAreDropped(t *testing.T) {
 						w.ok("cast", sender.cast("n3", 0, time.Second))
 						exit.do(w)
 						elapse(time.Minute)
-
-						sender.checkCasts()
-						if n := sender.Kernel().Stats().QueuedCasts; n != 0 {
-							w.Errorf("%d casts are queued", n)
-						}
-						if err := sender.cast("n3", 0, time.Second); !errors.Is(err, transport.ErrUnknownNode) {
-							w.Errorf("a later cast: got %v, want ErrUnknownNode", err)
-						}
+						checkForgotten(w, sender, "n3")
 					})
 				})
 			}
 		}
+	}
+}
+
+// A removed node that restarts dials its former members, which thereby learn its address again.
+func TestCastsToAFormerMemberThatHasReturnedAreDropped(t *testing.T) {
+	for name, fail := range failuresOfN3 {
+		t.Run(name, func(t *testing.T) {
+			observed(t, 3, func(*membership.Config) {}, func(w *world, a *audience) {
+				sender := a.latest["n1"]
+				w.Kill("n3")
+				w.ok("remove", sender.Remove(w.Context(), "n3"))
+				elapse(time.Minute)
+				w.Restart("n3")
+				elapse(time.Minute)
+
+				// The node is in no ring, but it runs.
+				w.ok("cast", sender.cast("n3", 0, time.Second))
+				elapse(time.Minute)
+				if n := sender.missing(); n != 0 {
+					w.Fatalf("%d casts to the running node are missing", n)
+				}
+
+				fail(w)
+				elapse(time.Minute)
+				w.ok("cast", sender.cast("n3", 0, time.Second))
+				elapse(time.Minute)
+				checkForgotten(w, sender, "n3")
+			})
+		})
+	}
+}
+
+// checkForgotten checks that sender has reported its casts to a node, and accepts no more.
+func checkForgotten(w *world, sender *observer, id string) {
+	w.Helper()
+	sender.checkCasts()
+	if n := sender.Kernel().Stats().QueuedCasts; n != 0 {
+		w.Errorf("%d casts are queued", n)
+	}
+	if err := sender.cast(id, 0, time.Second); !errors.Is(err, transport.ErrUnknownNode) {
+		w.Errorf("a later cast: got %v, want ErrUnknownNode", err)
 	}
 }
