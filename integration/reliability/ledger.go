@@ -83,8 +83,6 @@ A new range of seeds can fail for these reasons, even where its row shows no vio
   The cluster still converges. About one seed of membership-forks in 9,000 meets this limit (2 of 17,999), so about one range of 3,000 in four fails.
 - **A node that has left can be forgotten early**, after a partition that outlasts ` + "`ForgetAfter`" + `. No key moves, and the ring ends with the
   right members. Of 191,337 seeds of the simulator, one of membership-database met this limit.
-- **A member can keep casts queued for a node that was removed**, instead of reporting them as dropped. Seed 6183207 of membership-faults
-  fails for that reason, and its cause is not known.
 - **A call among separated replicas can time out** without any fault, while [another replica runs jobs of its key](docs/reference/networks.md#without-a-network).
   That occasionally fails one of the entities' schedules without faults.
 
