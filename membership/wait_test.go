@@ -187,15 +187,3 @@ func TestWaitConvergedAfterMeetingAnOldCluster(t *testing.T) {
 		}
 	})
 }
-
-// A command makes the only seed found a ring before any other node has started.
-func TestSoleSeedConvergesInARingThatItFounds(t *testing.T) {
-	bubble(t, clustertest.Config{Node: seededByN1}, 1, func(w *world) {
-		n1 := w.Node("n1")
-		w.ok("update", n1.Update(w.Context(), membership.Node{ID: "n1", Addr: n1.Addr(), Weight: 5}))
-
-		if !converges(n1, 10*time.Second) {
-			w.Errorf("the seed does not converge in the ring %q", ids(n1))
-		}
-	})
-}

@@ -101,3 +101,15 @@ func TestForkIsReportedUntilItIsRepaired(t *testing.T) {
 		}
 	})
 }
+
+// A command makes the only seed found a ring before any other node has started.
+func TestSoleSeedConvergesInARingThatItFounds(t *testing.T) {
+	observed(t, 1, seededByN1, func(w *world, _ *audience) {
+		n1 := w.Node("n1")
+		w.ok("update", n1.Update(w.Context(), membership.Node{ID: "n1", Addr: n1.Addr(), Weight: 5}))
+
+		if !converges(n1, 10*time.Second) {
+			w.Errorf("the seed does not converge in the ring %q", ids(n1))
+		}
+	})
+}
