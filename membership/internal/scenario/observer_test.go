@@ -235,7 +235,10 @@ func (o *observer) countLocked(e transport.Event) {
 	case transport.LinkDown:
 		o.links[e.Node]--
 	case transport.Dropped, transport.Unconfirmed:
-		o.lostTo[e.Server] += int(e.Count)
+		// Pool.Cast has not accepted a cast that found no link, so that report must not excuse the loss of another.
+		if e.Server != worker || e.Reason != "not-connected" {
+			o.lostTo[e.Server] += int(e.Count)
+		}
 	}
 }
 
