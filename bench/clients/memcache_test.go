@@ -123,7 +123,7 @@ func startMemcached(t *testing.T) map[string]server {
 	socket := filepath.Join(t.TempDir(), "s")
 	servers := map[string]server{ids[0]: start(t, "unix", socket, "memcached", "-u", name, "-s", socket)}
 	for _, id := range ids[1:] {
-		addr, port := freePort(t)
+		addr, port := reserveAddr(t)
 		servers[id] = start(t, "tcp", addr, "memcached", "-u", name, "-l", "127.0.0.1", "-p", port, "-U", "0")
 	}
 	return servers

@@ -139,7 +139,7 @@ func goRedisTable(ids []string) (compat.Picker, error) {
 func startRedis(t *testing.T) map[string]server {
 	servers := map[string]server{}
 	for _, id := range ids {
-		addr, port := freePort(t)
+		addr, port := reserveAddr(t)
 		servers[id] = start(t, "tcp", addr, "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "")
 	}
 	return servers

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // A server is a redis-server or memcached process that ends with the test.
@@ -47,15 +48,11 @@ func start(t *testing.T, network, addr, program string, args ...string) server {
 	return s
 }
 
-// freePort returns a loopback address that was free a moment ago.
-func freePort(t *testing.T) (addr, port string) {
+// reserveAddr returns a loopback address that stays reserved until the test ends, and its port.
+func reserveAddr(t *testing.T) (addr, port string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String(), fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
+	port = fmt.Sprint(proc.ReservePort(t))
+	return "127.0.0.1:" + port, port
 }
 
 func addresses(servers map[string]server) map[string]string {

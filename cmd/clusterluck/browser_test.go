@@ -30,6 +30,8 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // browser starts a browser with a temporary profile and no background networking.
@@ -190,7 +192,9 @@ const evil = "<img src=http://127.0.0.1:9/x onerror=alert(1)>\u202e\"'"
 func startRing(t *testing.T, flags ...string) (nodes []*process, cookie string) {
 	cookie = cookieFile(t)
 	for _, id := range []string{"ams-1", "fra-1", evil} {
-		args := []string{"--id", id, "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookie}
+		// A test may kill the node, and start it again on the same ports.
+		port, web := fmt.Sprint(proc.ReservePort(t)), fmt.Sprint("127.0.0.1:", proc.ReservePort(t))
+		args := []string{"--id", id, "--port", port, "--http", web, "--cookie-file", cookie}
 		if len(nodes) > 0 {
 			args = append(args, "--meet", nodes[0].addr)
 		}

@@ -5,15 +5,16 @@ package main
 import (
 	"database/sql"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 )
@@ -52,7 +53,7 @@ func TestCommandTakesEveryAdvisedPostgresURL(t *testing.T) {
 		return fmt.Sprintf("postgres://admin:%s@127.0.0.1:%s/postgres?sslmode=disable", databasePassword, port)
 	}
 	db := startDatabase(t, box.Postgres(bin, "data", port), "pgx", urlAt(port))
-	pooler := freeDatabasePort()
+	pooler := strconv.Itoa(proc.ReservePort(t))
 	startDatabase(t, testenv.Must(box.PgBouncer(pooler, port, databasePassword)), "pgx", urlAt(pooler))
 
 	d := newDesk(t, urlAt(pooler))
@@ -130,14 +131,7 @@ func (d *desk) checkRoles(format string) {
 func newDatabaseSandbox(t *testing.T) (_ dbserver.Sandbox, port string) {
 	dir := testenv.Must(os.MkdirTemp("", "database")) // the server's user cannot enter t.TempDir
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return testenv.Must(dbserver.NewSandbox(dir)), freeDatabasePort()
-}
-
-func freeDatabasePort() string {
-	free := testenv.Must(net.Listen("tcp", "127.0.0.1:0"))
-	defer free.Close()
-	_, port, _ := net.SplitHostPort(free.Addr().String())
-	return port
+	return testenv.Must(dbserver.NewSandbox(dir)), strconv.Itoa(proc.ReservePort(t))
 }
 
 func startDatabase(t *testing.T, cmd *exec.Cmd, driver, source string) *sql.DB {

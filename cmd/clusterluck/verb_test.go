@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"regexp"
 	"strings"
@@ -13,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/ring"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
-	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -128,9 +129,7 @@ func TestVerbExamplesRun(t *testing.T) {
 // refusedText returns this system's words for a refused connection.
 func refusedText(t *testing.T) string {
 	t.Helper()
-	l := testenv.Must(net.Listen("tcp", "127.0.0.1:0"))
-	l.Close()
-	_, err := net.Dial("tcp", l.Addr().String())
+	_, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", proc.ReservePort(t)))
 	errno, ok := errors.AsType[syscall.Errno](err)
 	if !ok {
 		t.Fatalf("a dial of a closed port returned %v", err)

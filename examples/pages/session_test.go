@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // A session runs the commands of one tutorial. It differs from a reader's shell in three ways:
@@ -206,7 +206,7 @@ func (s *session) startNode(words []string, want string) {
 		case "CLUSTERLUCK_HTTP":
 			httpAddr = value
 		case "PORT":
-			httpAddr, ownServer = "127.0.0.1:"+value, s.freeAddr()
+			httpAddr, ownServer = "127.0.0.1:"+value, fmt.Sprint("127.0.0.1:", proc.ReservePort(s.t))
 			cmd.Env = append(cmd.Env, "PORT="+strings.TrimPrefix(ownServer, "127.0.0.1:"))
 		default:
 			cmd.Env = append(cmd.Env, s.realAddrs(variable))
@@ -249,23 +249,6 @@ func (s *session) startNode(words []string, want string) {
 	if !testenv.Eventually(time.Minute, logged) {
 		s.t.Fatalf("%s logged:\n%swant these lines:\n%s", words, got, want)
 	}
-}
-
-// freeAddr returns an address for a program that cannot report its port. The port is below the range
-// that systems assign, so no other test's listener or connection can take it before the program listens.
-func (s *session) freeAddr() string {
-	const first, ports = 20_000, 12_000
-	var err error
-	for range 100 {
-		var l net.Listener
-		l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", first+rand.IntN(ports)))
-		if err == nil {
-			must(s.t, l.Close())
-			return l.Addr().String()
-		}
-	}
-	s.t.Fatalf("found no free port: %v", err)
-	return ""
 }
 
 func accepts(addr string) bool {

@@ -5,10 +5,8 @@ package stores_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
@@ -71,21 +69,6 @@ func (d *daemon) logUnplannedExit(t testing.TB) {
 		text := d.process.Text()
 		t.Logf("%s has ended (%v); its output ends with:\n%s", d.program, d.process.ProcessState, text[max(0, len(text)-32<<10):])
 	default:
-	}
-}
-
-// takenPorts holds the results of freePort, because their servers may not be listening yet.
-var takenPorts sync.Map
-
-func freePort(t testing.TB) int {
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
-		port := l.Addr().(*net.TCPAddr).Port
-		l.Close()
-		if _, taken := takenPorts.LoadOrStore(port, true); !taken {
-			return port
-		}
 	}
 }
 

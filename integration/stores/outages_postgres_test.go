@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -164,7 +165,7 @@ func newServiceFleet(t *testing.T, programs string) *serviceFleet {
 func (f *serviceFleet) startService(s *server, r *relay, id string) {
 	f.Helper()
 	relayed := server{password: s.password, port: r.port}
-	f.web[id] = fmt.Sprint("127.0.0.1:", freePort(f.T))
+	f.web[id] = fmt.Sprint("127.0.0.1:", proc.ReservePort(f.T))
 	f.start(f.programs, id, "-store", relayed.url(), "-http", f.web[id])
 }
 

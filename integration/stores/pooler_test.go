@@ -63,7 +63,7 @@ func (c client) open(t *testing.T, s *server, port int) *sql.DB {
 // startPgBouncer starts a transaction pooler in front of s, and returns its port.
 func startPgBouncer(t *testing.T, s *server) int {
 	t.Helper()
-	port := freePort(t)
+	port := proc.ReservePort(t)
 	cmd, err := s.box.PgBouncer(fmt.Sprint(port), fmt.Sprint(s.port), s.password)
 	must(t, err)
 	proc.New(t, cmd)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 )
@@ -142,7 +143,7 @@ func readOnlyPeriod(t *testing.T, s *server, _ *relay) func() {
 // The old primary returns as a standby before its name has moved.
 func switchover(t *testing.T, s *server, r *relay) func() {
 	next := *s
-	next.data, next.port, next.process = "next", freePort(t), nil
+	next.data, next.port, next.process = "next", proc.ReservePort(t), nil
 	t.Cleanup(next.crash)
 	must(t, next.run("pg_basebackup", "-d", s.url(), "-D", next.data, "-R", "-c", "fast", "--no-sync"))
 	must(t, next.start())

@@ -13,6 +13,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // An endpoint is the address of a database that speaks MySQL's protocol.
@@ -95,7 +96,7 @@ func newMariaDB(t testing.TB) *mysqlServer {
 // startMySQLServer starts a server on loopback, and creates its database and its user.
 func startMySQLServer(t testing.TB, box dbserver.Sandbox, program string, options ...string) *mysqlServer {
 	t.Helper()
-	s := &mysqlServer{endpoint: endpoint{port: freePort(t), password: rand.Text(), database: "app"}}
+	s := &mysqlServer{endpoint: endpoint{port: proc.ReservePort(t), password: rand.Text(), database: "app"}}
 	s.daemon = newDaemon(t, box, program, append(box.MySQLArgs("data", strconv.Itoa(s.port)), options...)...)
 	setup, err := box.MySQLSetup(s.database, s.password)
 	must(t, err)

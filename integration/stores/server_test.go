@@ -33,7 +33,7 @@ func newServer(t testing.TB) *server {
 	t.Helper()
 	bin, err := dbserver.FindPostgres()
 	must(t, err)
-	s := &server{box: newSandbox(t), bin: bin, data: "data", port: freePort(t), password: rand.Text()}
+	s := &server{box: newSandbox(t), bin: bin, data: "data", port: proc.ReservePort(t), password: rand.Text()}
 	must(t, s.box.InitPostgres(bin, s.data, s.password, "--auth=scram-sha-256", "--no-sync"))
 	t.Cleanup(s.crash)
 	must(t, s.start())

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 const (
@@ -55,13 +56,13 @@ func newVitess(t testing.TB) *vitess {
 		}
 	}
 	v := &vitess{
-		endpoint: endpoint{port: freePort(t), database: keyspace},
+		endpoint: endpoint{port: proc.ReservePort(t), database: keyspace},
 		t:        t, box: newSandbox(t), shards: make(map[string][]*tablet),
 	}
 	v.startTopology()
 	v.createTemplate()
 	v.addShards(lowShard, highShard)
-	v.gateway = v.newServer("vtgate", "--port", strconv.Itoa(freePort(t)),
+	v.gateway = v.newServer("vtgate", "--port", strconv.Itoa(proc.ReservePort(t)),
 		"--cell", cell, "--cells-to-watch", cell, "--tablet-types-to-wait", "PRIMARY", "--tablet-refresh-interval", "5s",
 		"--mysql-server-bind-address", "127.0.0.1", "--mysql-server-port", strconv.Itoa(v.port),
 		"--mysql-auth-server-impl", "none")
@@ -75,8 +76,8 @@ func (v *vitess) newServer(program string, flags ...string) *daemon {
 
 // startTopology starts etcd and vtctld, and creates the keyspace.
 func (v *vitess) startTopology() {
-	clientPort, controlPort := freePort(v.t), freePort(v.t)
-	client, peer := "http://"+loopback(clientPort), "http://"+loopback(freePort(v.t))
+	clientPort, controlPort := proc.ReservePort(v.t), proc.ReservePort(v.t)
+	client, peer := "http://"+loopback(clientPort), "http://"+loopback(proc.ReservePort(v.t))
 	etcd := newDaemon(v.t, v.box, "etcd", "--data-dir", "etcd",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
@@ -88,7 +89,7 @@ func (v *vitess) startTopology() {
 		"--topo-implementation", "etcd2", "--topo-global-server-address", loopback(clientPort), "--topo-global-root", "/global",
 		"--bind-address", "127.0.0.1", "--grpc-bind-address", "127.0.0.1",
 	}
-	vtctld := v.newServer("vtctld", "--port", strconv.Itoa(freePort(v.t)),
+	vtctld := v.newServer("vtctld", "--port", strconv.Itoa(proc.ReservePort(v.t)),
 		"--grpc-port", strconv.Itoa(controlPort), "--service-map", "grpc-vtctld")
 	must(v.t, vtctld.spawn())
 	must(v.t, vtctld.await(listens(controlPort)))
@@ -141,7 +142,7 @@ func (v *vitess) addShards(names ...string) {
 func (v *vitess) newTablet(shard string) *tablet {
 	v.tablets++
 	alias := fmt.Sprint(cell, "-", v.tablets)
-	tab := &tablet{alias: alias, mysqlPort: freePort(v.t), webPort: freePort(v.t), rpcPort: freePort(v.t)}
+	tab := &tablet{alias: alias, mysqlPort: proc.ReservePort(v.t), webPort: proc.ReservePort(v.t), rpcPort: proc.ReservePort(v.t)}
 	must(v.t, v.box.Run("cp", "-r", "template", alias))
 	tab.mysqld = newDaemon(v.t, v.box, "mysqld", append(v.box.MySQLArgs(alias, strconv.Itoa(tab.mysqlPort)),
 		"--mysqlx=0", fmt.Sprint("--server-id=", v.tablets), "--gtid-mode=ON", "--enforce-gtid-consistency",

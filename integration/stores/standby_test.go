@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 )
@@ -26,7 +27,7 @@ func newPair(t *testing.T) pair {
 	t.Helper()
 	p := pair{newServer(t), new(server)}
 	*p.standby = *p.primary
-	p.standby.data, p.standby.port, p.standby.process = "standby", freePort(t), nil
+	p.standby.data, p.standby.port, p.standby.process = "standby", proc.ReservePort(t), nil
 	t.Cleanup(p.standby.crash)
 	must(t, p.restartPrimary())
 	must(t, p.replaceStandby())
