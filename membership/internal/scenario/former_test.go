@@ -41,7 +41,11 @@ func TestCastsToAFormerMemberAreDropped(t *testing.T) {
 						w.ok("cast", sender.cast("n3", 0, time.Second))
 						exit.do(w)
 						elapse(time.Minute)
-						checkForgotten(w, sender, "n3")
+
+						checkNoneQueued(w, sender)
+						if err := sender.cast("n3", 0, time.Second); !errors.Is(err, transport.ErrUnknownNode) {
+							w.Errorf("a later cast: got %v, want ErrUnknownNode", err)
+						}
 					})
 				})
 			}
@@ -70,22 +74,53 @@ func TestCastsToAFormerMemberThatHasReturnedAreDropped(t *testing.T) {
 
 				fail(w)
 				elapse(time.Minute)
-				w.ok("cast", sender.cast("n3", 0, time.Second))
-				elapse(time.Minute)
-				checkForgotten(w, sender, "n3")
+				for range 2 {
+					w.ok("cast", sender.cast("n3", 0, time.Second))
+					elapse(2 * time.Minute)
+					checkNoneQueued(w, sender)
+				}
 			})
 		})
 	}
 }
 
-// checkForgotten checks that sender has reported its casts to a node, and accepts no more.
-func checkForgotten(w *world, sender *observer, id string) {
+// A program may use a removed node as it uses any other node outside the ring.
+func TestProgramKeepsReachingAFormerMember(t *testing.T) {
+	for name, fail := range failuresOfN3 {
+		for outage, lost := range map[time.Duration]int{5 * time.Second: 0, 3 * time.Minute: 1} {
+			t.Run(name+"/"+outage.String(), func(t *testing.T) {
+				observed(t, 3, func(*membership.Config) {}, func(w *world, a *audience) {
+					sender := a.latest["n1"]
+					w.ok("remove", sender.Remove(w.Context(), "n3"))
+					elapse(time.Minute)
+					w.ok("know", sender.Kernel().Know("n3", "n3:7022"))
+
+					fail(w)
+					elapse(time.Minute)
+					w.ok("cast", sender.cast("n3", 0, time.Second))
+					elapse(outage)
+					w.Heal()
+					if !a.latest["n3"].runs() {
+						w.Restart("n3")
+					}
+					elapse(time.Minute)
+					w.ok("later cast", sender.cast("n3", 0, time.Second))
+					elapse(time.Minute)
+
+					if missing, reported := sender.missing(), sender.reportedFor("app"); missing != lost || reported != lost {
+						w.Errorf("%d casts are missing and %d were reported, want %d", missing, reported, lost)
+					}
+				})
+			})
+		}
+	}
+}
+
+// checkNoneQueued checks that a node has delivered or reported all of its casts.
+func checkNoneQueued(w *world, sender *observer) {
 	w.Helper()
 	sender.checkCasts()
 	if n := sender.Kernel().Stats().QueuedCasts; n != 0 {
 		w.Errorf("%d casts are queued", n)
-	}
-	if err := sender.cast(id, 0, time.Second); !errors.Is(err, transport.ErrUnknownNode) {
-		w.Errorf("a later cast: got %v, want ErrUnknownNode", err)
 	}
 }
