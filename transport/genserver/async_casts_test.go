@@ -3,6 +3,7 @@ package genserver_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -272,5 +273,36 @@ func TestStopReportsThePanicOfItsLastAsyncCast(t *testing.T) {
 		j.want(p.t, 1, "server crashed")
 		j.want(p.t, 0, "casts were canceled")
 		want(p.t, server.Err(), transport.ErrCrashed)
+	})
+}
+
+// The failure of the call ends the last work that the stop waits for. The stop overtakes the crash only
+// if the two run in parallel, and hardly ever without the race detector.
+func TestStopReportsThePanicOfItsLastAsyncCall(t *testing.T) {
+	bubble(t, func(w *world) {
+		k := w.node("c", func(c *transport.Config) { c.Logger = slog.New(slog.DiscardHandler) })
+		p := &place{w, k, k}
+		for range 500 {
+			server := p.start("worker", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, d time.Duration) (int, error) {
+					return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
+						elapse(d)
+						return explode(ctx)
+					})
+				})
+				return nil
+			})
+
+			failed := make(chan error, 1)
+			go func() {
+				_, err := genserver.Call[int](context.Background(), k, "worker", "work", time.Second)
+				failed <- err
+			}()
+			elapse(time.Millisecond)
+
+			want(p.t, server.Stop(context.Background()), nil)
+			want(p.t, <-failed, transport.ErrCrashed)
+			want(p.t, server.Err(), transport.ErrCrashed)
+		}
 	})
 }

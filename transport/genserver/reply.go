@@ -152,10 +152,7 @@ func (f From) crash(value any) {
 	s := f.to
 	reason := &CrashError{Server: s.ep.name, Value: value, Stack: debug.Stack()}
 	s.ep.logCrash(reason)
-	if f.call != nil {
-		s.ep.settle(f.call, answered, nil, reason.withoutStack())
-	}
-	if !s.ep.abort(s, reason, false) {
+	if !f.failAndAbort(reason) {
 		return
 	}
 	s.ep.mu.Lock()
@@ -175,6 +172,19 @@ func (f From) crash(value any) {
 		s.await(ctx)
 		s.reportCrash(reason)
 	}()
+}
+
+// failAndAbort fails f's call, and ends the incarnation that received it. It reports whether that was
+// still running.
+func (f From) failAndAbort(reason *CrashError) bool {
+	ep := f.to.ep
+	if f.call != nil {
+		// A stop that waits only for this call must not end the server before the crash does.
+		ep.settling.Add(1)
+		defer ep.endSettle(f.call, answered, false)
+		ep.settle(f.call, answered, nil, reason.withoutStack())
+	}
+	return ep.abort(f.to, reason, false)
 }
 
 var _ transport.Service = (*endpoint)(nil)
