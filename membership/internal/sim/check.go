@@ -8,7 +8,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 	"github.com/clusterluck/clusterluck/vectorclock"
-	"slices"
 )
 
 // checkTable checks each entry that has changed at a node.
@@ -94,10 +93,7 @@ func (r *Run) checkAsked(h *world.Host, w *written) {
 	r.checkReturn(h, r.cause, w)
 	switch w.op.Reason {
 	case placement.Inserted, placement.Updated, placement.Removed, placement.Left:
-		// A stray repeats, in its own ring, the removal that an operator has requested in another.
-		requested := func(by *world.Host) bool { return r.orders[order{by.Index, w.op.Reason, w.key}] }
-		resigns := w.op.Reason == placement.Removed && w.key == h.Node && slices.ContainsFunc(r.world.Hosts(), requested)
-		if !requested(h) && !resigns {
+		if !r.orders[order{h.Index, w.op.Reason, w.key}] {
 			r.fail(Authorship, "%s wrote operation %v, which no command requested", h.Node, w)
 		}
 	}
