@@ -143,9 +143,8 @@ func TestSavedRegressions(t *testing.T) {
 	}
 }
 
-// Each plan was minimized with its bug injected, and its seed is a timing that has the race. Other timings
-// may have it after a change of the protocol or of the seed search. The seed that found the bug, which
-// names the file, runs too.
+// Each plan was minimized with its bug injected. The seed that found the bug, which names the file, runs too.
+// A change of the protocol or of the seed search can move the race to another timing; see [timedPlans].
 func TestMinimizedRegressions(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for file, name := range map[string]string{

@@ -11,9 +11,8 @@ import (
 )
 
 // The plans in this file are examples of the protocol's limits. The simulator does not exempt them.
-
-// timings limits the search for a timing in which a saved plan shows its limit. The first is the saved one.
-const timings = 500
+// Each plan must show its limit in the saved timing. After a change of the protocol, the command's flags
+// -plan, -seed and -save try and keep another timing.
 
 // A node counts its side from evidence that can be outdated or ambiguous. The run is then counted, and must keep every invariant.
 func TestMisjudgedSidesAreCounted(t *testing.T) {
@@ -26,18 +25,10 @@ func TestMisjudgedSidesAreCounted(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			plan := saved(t, tt.file)
-			for range timings {
-				r, failure := sim.Play(plan, nil)
-				if failure != nil {
-					t.Fatal(failure)
-				}
-				if r.Stats.Misjudged == 1 {
-					return
-				}
-				plan.Seed++
+			r, failure := sim.Play(saved(t, tt.file), nil)
+			if r.Stats.Misjudged != 1 || failure != nil {
+				t.Errorf("got %d misjudged runs and %v, want one and no violation", r.Stats.Misjudged, failure)
 			}
-			t.Errorf("none of %d timings has a misjudged side", timings)
 		})
 	}
 }
@@ -74,7 +65,9 @@ func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			checkNeedsAFork(t, timeViolation(t, saved(t, tt.file), tt.broke))
+			plan := saved(t, tt.file)
+			checkViolates(t, plan, tt.broke)
+			checkNeedsAFork(t, plan)
 		})
 	}
 }
@@ -93,7 +86,8 @@ func TestViolationInAForkNeedsACommand(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			plan := timeViolation(t, saved(t, tt.file), tt.broke)
+			plan := saved(t, tt.file)
+			checkViolates(t, plan, tt.broke)
 			checkNeedsAFork(t, plan)
 
 			plan.Steps = slices.DeleteFunc(plan.Steps, func(s sim.Step) bool { return s.Do == tt.command })
@@ -104,8 +98,8 @@ func TestViolationInAForkNeedsACommand(t *testing.T) {
 	}
 }
 
-// These plans guard against fixed bugs, but their commands meet the same limit in some timings. They may
-// violate no other invariant, must always converge, and must keep every invariant in some timing.
+// These plans guard against fixed bugs, and must keep every invariant in the timings of [timedPlans]. In others,
+// their commands meet the same limit. They may then violate no other invariant, and must converge.
 func TestRegressionsThatCanMeetTheLimit(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	tests := []struct {
@@ -138,29 +132,19 @@ func TestRegressionsThatCanMeetTheLimit(t *testing.T) {
 // collects twice. The first side then reloads, and cannot tell whether a collected tombstone has superseded
 // the leave. Keeping it could put out a later run of that ID. The ring must still end with exactly the running pods.
 func TestLeaveIsForgottenEarlyAfterALongPartition(t *testing.T) {
-	timeViolation(t, saved(t, "database-1798943934"), sim.NothingLost)
+	checkViolates(t, saved(t, "database-1798943934"), sim.NothingLost)
 }
 
-// timeViolation returns the plan with the first timing in which it violates an invariant, and checks that the
-// cluster converges nevertheless. That is the saved timing, unless the protocol has changed since.
-func timeViolation(t *testing.T, plan sim.Plan, broke sim.Invariant) sim.Plan {
+// checkViolates checks that a plan violates the given invariant, and that its cluster converges nevertheless.
+func checkViolates(t *testing.T, plan sim.Plan, broke sim.Invariant) {
 	t.Helper()
-	for range timings {
-		_, failure := sim.Play(plan, nil)
-		if failure == nil {
-			plan.Seed++
-			continue
-		}
-		if failure.Broke != broke {
-			t.Fatalf("got %v, want a violation of %v", failure, broke)
-		}
-		if !sim.Converges(plan) {
-			t.Errorf("the cluster does not converge after %v", failure)
-		}
-		return plan
+	_, failure := sim.Play(plan, nil)
+	if failure == nil || failure.Broke != broke {
+		t.Fatalf("got %v, want a violation of %v", failure, broke)
 	}
-	t.Fatalf("none of %d timings violates %v", timings, broke)
-	return plan
+	if !sim.Converges(plan) {
+		t.Errorf("the cluster does not converge after %v", failure)
+	}
 }
 
 // checkNeedsAFork checks that a plan keeps every invariant under the rules that let only one side evict.
