@@ -46,7 +46,7 @@ func New(c Config) (*Finder, error) {
 }
 
 // Hurry sets the pace of the lookups. When hurry becomes true, all seeds are looked up at
-// once, and then at short intervals.
+// once, and then at short intervals. Frequent changes cause at most one lookup per PauseMin, after a burst.
 func (f *Finder) Hurry(hurry bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -146,12 +146,12 @@ func (p *pacer) read() time.Duration {
 	p.finder.mu.Lock()
 	defer p.finder.mu.Unlock()
 	p.changed = p.finder.changed
-	return p.pace.Change(p.finder.hurry)
+	return p.pace.Change(time.Now(), p.finder.hurry)
 }
 
 // wait sleeps until the next lookup is due, and reports false if ctx is done first.
 func (p *pacer) wait(ctx context.Context) bool {
-	for pause := p.pace.Pause(); pause > 0; pause = p.read() {
+	for pause := p.pace.Pause(time.Now()); pause > 0; pause = p.read() {
 		select {
 		case <-time.After(pause):
 			return true

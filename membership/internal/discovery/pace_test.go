@@ -64,6 +64,35 @@ func TestLookupBackoff(t *testing.T) {
 	}
 }
 
+// Each lookup may lead to a contact that ends at once. The pace then changes twice per lookup.
+func TestChangesOfThePaceCauseFewLookups(t *testing.T) {
+	const burst = 10
+	bubble(t, discovery.Config{Seeds: []string{"db:7"}}, nil, func(t *testing.T, f *discovery.Finder, n *names) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second+100*time.Millisecond)
+		defer cancel()
+		go func() {
+			for hurry := true; ctx.Err() == nil; hurry = !hurry {
+				f.Hurry(hurry)
+				<-time.After(time.Millisecond)
+			}
+		}()
+
+		began := time.Now()
+		var times []time.Duration
+		for range f.Answers(ctx) {
+			times = append(times, time.Since(began))
+		}
+		<-time.After(time.Second) // the goroutine ends
+
+		if want := burst + int(10*time.Second/discovery.DefaultPauseMin); len(times) != want {
+			t.Fatalf("got %d lookups, want %d", len(times), want)
+		}
+		if times[burst-1] > 50*time.Millisecond || times[burst] < discovery.DefaultPauseMin {
+			t.Errorf("got lookups at %v, want exactly %d without a pause", times, burst)
+		}
+	})
+}
+
 // An unresponsive DNS server delays only its own names. It delays neither the other seeds
 // nor cancellation.
 func TestHangingLookupDelaysOnlyItsSeed(t *testing.T) {

@@ -132,6 +132,7 @@ func TestSavedRegressions(t *testing.T) {
 	for name, file := range map[string]string{
 		"a node that has just started is met across a fork": "forks-1798905731",
 		"a reload drops the insertion that undid a removal": "forks-1798931810",
+		"a seed welcomes a node, and rejects its gossip":    "deployment-5221",
 	} {
 		plan := saved(t, file)
 		for range testenv.Size(1, 100, 1000) {

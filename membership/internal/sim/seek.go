@@ -124,7 +124,7 @@ func (r *Run) search(arg int) {
 		addrs := r.lookUp(h)
 		s.rng.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		s.machine.Found(search.Lookup{Addrs: addrs, Complete: true, Resolved: true})
-		s.due = r.world.Now() + s.pace.Pause()
+		s.due = r.world.Now() + s.pace.Pause(r.monotonic())
 	}
 
 	now := r.monotonic()
@@ -231,7 +231,7 @@ func (r *Run) followSearch(h *world.Host, c *world.Cause, done []effect.Done) {
 	}
 	if hurry := s.machine.Hurry(r.monotonic(), s.node.Searching()); hurry != s.hurry {
 		s.hurry = hurry
-		s.due = r.world.Now() + s.pace.Change(hurry)
+		s.due = r.world.Now() + s.pace.Change(r.monotonic(), hurry)
 		r.wakeSearch(h, 0)
 	}
 
