@@ -45,7 +45,7 @@ func TestRangeCountsTheLimits(t *testing.T) {
 	}
 }
 
-// An operator's command during a fork or its merge can be lost or undone. Only a further rule could
+// An operator's command during a fork or its merge can fail, be lost or be undone. Only a further rule could
 // prevent that. The cluster must still converge, and a rule that lets only one side evict must avoid it.
 func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 	tests := []struct {
@@ -62,6 +62,8 @@ func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 		{"a third ring loses a removal by the losing side", "forks-402376301709", sim.NothingLost},
 		// The member is forgotten while it is down, and inserted again. After its reload, it merges an old exit of its own.
 		{"a collected exit returns with an insertion", "forks-738581298811", sim.NoReturn},
+		// A side of one node has remained separate for minutes, and merges just as a member of the other leaves.
+		{"a leave fails while the other members reload", "forks-662145308923", sim.Answered},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
