@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270103003615-ff1e3f505a41
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270102225200-cf9b49808c28
+	github.com/clusterluck/clusterluck v0.0.0-20270103025353-c2ba06d95839
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270103025353-c2ba06d95839
 	github.com/zeebo/xxh3 v1.2.1
 )
 
