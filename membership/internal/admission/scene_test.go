@@ -96,6 +96,13 @@ func (s *scene) exit() {
 	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Left, "me"), s.in.Reserved, 0)
 }
 
+// leftAndMoved makes the node remember that it has left the sender's ring, by an exit that its own entry supersedes.
+func (s *scene) leftAndMoved() {
+	s.decide("me", placement.Left)
+	s.Past = s.Past.With(s.table["me"], s.in.Reserved, 0)
+	s.decide("me", placement.Met)
+}
+
 // leftBehind puts the sender into a ring that this node, which may rejoin, has given up by itself.
 func (s *scene) leftBehind() {
 	s.senderIn(2)
