@@ -1,12 +1,14 @@
 package scenario_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 var failuresOfN3 = map[string]func(*world){
@@ -76,7 +78,7 @@ func TestCastsToAFormerMemberThatHasReturnedAreDropped(t *testing.T) {
 				elapse(time.Minute)
 				for range 2 {
 					w.ok("cast", sender.cast("n3", 0, time.Second))
-					elapse(2 * time.Minute)
+					elapse(115 * time.Second) // 90 s, and a dial before and after those
 					checkNoneQueued(w, sender)
 				}
 			})
@@ -87,7 +89,7 @@ func TestCastsToAFormerMemberThatHasReturnedAreDropped(t *testing.T) {
 // A program may use a removed node as it uses any other node outside the ring.
 func TestProgramKeepsReachingAFormerMember(t *testing.T) {
 	for name, fail := range failuresOfN3 {
-		for outage, lost := range map[time.Duration]int{5 * time.Second: 0, 3 * time.Minute: 1} {
+		for outage, lost := range map[time.Duration]int{time.Second: 0, 80 * time.Second: 0, settlesIn: 1} {
 			t.Run(name+"/"+outage.String(), func(t *testing.T) {
 				observed(t, 3, func(*membership.Config) {}, func(w *world, a *audience) {
 					sender := a.latest["n1"]
@@ -97,13 +99,20 @@ func TestProgramKeepsReachingAFormerMember(t *testing.T) {
 
 					fail(w)
 					elapse(time.Minute)
+					for range 20 { // their dials must not count against the cast
+						_ = callN3(w, sender, false)
+						elapse(time.Second)
+					}
+
 					w.ok("cast", sender.cast("n3", 0, time.Second))
+					waited := make(chan error, 1)
+					go func() { waited <- callN3(w, sender, true) }()
 					elapse(outage)
 					w.Heal()
 					if !a.latest["n3"].runs() {
 						w.Restart("n3")
 					}
-					elapse(time.Minute)
+					w.ok("waiting call", <-waited)
 					w.ok("later cast", sender.cast("n3", 0, time.Second))
 					elapse(time.Minute)
 
@@ -114,6 +123,15 @@ func TestProgramKeepsReachingAFormerMember(t *testing.T) {
 			})
 		}
 	}
+}
+
+// callN3 calls a server that every member has. wait is as in [genserver.Message].
+func callN3(w *world, from *observer, wait bool) error {
+	ctx, cancel := context.WithTimeout(w.Context(), 10*time.Minute)
+	defer cancel()
+	m := genserver.Message{Ref: membership.EndpointName + "@n3", Event: "separate", Value: struct{}{}, Wait: wait}
+	_, err := genserver.Do[string](ctx, from.Kernel(), m)
+	return err
 }
 
 // checkNoneQueued checks that a node has delivered or reported all of its casts.

@@ -1,0 +1,33 @@
+package transport
+
+import "time"
+
+// A roster is a context of [Start] that knows which nodes have exited a cluster. Package membership passes
+// one. The method is called with a peer locked, as Config.Find is.
+type roster interface{ IsFormerMember(id string) bool }
+
+// formerQueueTime is the time for which casts wait for a former member. It outlasts a restart or a short
+// partition. No failure detector watches such a node, and the kernel learns its address again whenever it
+// connects, as a removed one does after a restart.
+const formerQueueTime = 90 * time.Second
+
+// expireQueueLocked follows a failed attempt. It drops the casts that have waited too long for a former
+// member. It keeps the address, which the program may have supplied, and does not affect waiting calls.
+// It returns the given backoff delay, shortened so that a last attempt begins when the time is over.
+func (p *peer) expireQueueLocked(now time.Time, pause time.Duration) time.Duration {
+	if p.k.roster == nil || p.queue.len == 0 {
+		return pause
+	}
+	if p.stranded.IsZero() {
+		p.stranded = now
+	}
+	if p.kept || !p.k.roster.IsFormerMember(p.id) {
+		return pause
+	}
+
+	if remaining := formerQueueTime - now.Sub(p.stranded); remaining > 0 {
+		return min(pause, remaining)
+	}
+	p.dropQueue("gave-up")
+	return pause
+}
