@@ -50,6 +50,28 @@ func TestCallReachesAnotherNode(t *testing.T) {
 	}
 }
 
+// The rejection must be immediate on a link that has carried calls, and not only on a new one.
+func TestCallToMissingServerFailsAtOnceOnAUsedLink(t *testing.T) {
+	for _, earlier := range []int{2, 100} {
+		pair(t, func(w *world, a, b *transport.Kernel) {
+			if err := b.Register("echo", &echo{}); err != nil {
+				w.t.Fatal(err)
+			}
+			for range earlier {
+				if _, err := a.Call(w.t.Context(), "b", "echo", body("hello")); err != nil {
+					w.t.Fatal(err)
+				}
+			}
+
+			start := time.Now() // on the fake clock, where only the network's latency takes time
+			_, err := a.Call(w.t.Context(), "b", "nobody", transport.Message{})
+			if took := time.Since(start); !errors.Is(err, transport.ErrNoServer) || took > 100*time.Microsecond {
+				w.t.Errorf("after %d calls, got %v in %v, want ErrNoServer at once", earlier, err, took)
+			}
+		})
+	}
+}
+
 // Concurrent calls that exceed the socket buffer must arrive intact.
 func TestManyLongCallsOverTCP(t *testing.T) {
 	a, b := node(t, "a", func(c *transport.Config) { c.CallTimeout = time.Minute }), node(t, "b", nil)
