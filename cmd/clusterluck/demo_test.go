@@ -29,9 +29,11 @@ func TestMain(m *testing.M) {
 
 var numbers = regexp.MustCompile(`[0-9]+(\.[0-9]+)?`)
 
-// withoutNumbers replaces each number and duration with N.
+// withoutNumbers replaces each number and duration with N, except the killed node's count of 0 calls.
 func withoutNumbers(text string) string {
-	return regexp.MustCompile("N(\u00b5s|ms|s)").ReplaceAllString(numbers.ReplaceAllString(text, "N"), "N")
+	text = strings.ReplaceAll(text, "c 0 ", "c zero ")
+	text = regexp.MustCompile("N(\u00b5s|ms|s)").ReplaceAllString(numbers.ReplaceAllString(text, "N"), "N")
+	return strings.ReplaceAll(text, "c zero ", "c 0 ")
 }
 
 const demoOutput = `Starting three nodes, each in its own process.
@@ -70,7 +72,7 @@ func TestReadmeQuotesTheDemo(t *testing.T) {
 	_, quoted, _ := strings.Cut(string(readme), "```text\n")
 	quoted, _, _ = strings.Cut(quoted, "```")
 	for part := range strings.SplitSeq(quoted, "...\n") {
-		if part == "" || !strings.Contains(withoutNumbers(demoOutput), withoutNumbers(part)) {
+		if part == "" || !strings.Contains(demoOutput, withoutNumbers(part)) {
 			t.Errorf("the README quotes %q, which the demo does not print", part)
 		}
 	}
@@ -110,9 +112,7 @@ func TestDemo(t *testing.T) {
 	}
 	got := regexp.MustCompile(`127\.0\.0\.1:[0-9]+`).ReplaceAllString(stdout.String(), "N")
 	got = regexp.MustCompile(`\S+[/\\]cookie`).ReplaceAllString(got, "FILE")
-	got = strings.ReplaceAll(got, "c 0 ", "c zero ")
-	got = strings.ReplaceAll(withoutNumbers(got), "c zero ", "c 0 ")
-	if got != demoOutput {
+	if withoutNumbers(got) != demoOutput {
 		t.Errorf("printed\n%s\nwant\n%s", &stdout, demoOutput)
 	}
 	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
