@@ -3,6 +3,7 @@ package measure_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -194,9 +195,12 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; smaller tests cover the concurrent counting of keys")
 	c := config(t, "all", keystest.Generate(t, "seq:n=1000"), measure.Lookup, measure.Build, measure.Replicas)
 	c.Passes, c.Nodes = 2, []int{testenv.Size(3, 10, 10)}
-	announced, steps := int64(0), int64(0)
-	c.Begin = func(_ string, n int64) { announced += n }
-	c.Step = func(n int64) { steps += n }
+	phase, announced, steps := "", map[string]int64{}, map[string]int64{}
+	c.Begin = func(what string, n int64) {
+		phase = what
+		announced[phase] += n
+	}
+	c.Step = func(n int64) { steps[phase] += n }
 	m := run(t, c)
 	for _, a := range algo.All() {
 		for _, metric := range []string{"lookup", "build", "add", "remove"} {
@@ -220,8 +224,11 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	if m.Reference.Best <= 0 || m.Reference.Batches == 0 {
 		t.Errorf("reference %+v", m.Reference)
 	}
-	if steps != announced || steps < int64(len(algo.All())+c.Passes) {
-		t.Errorf("%d steps were reported, want the %d that were announced", steps, announced)
+
+	// Counting takes one step for each algorithm, and one for each of its keys.
+	want := map[string]int64{"count": int64(len(algo.All()) * (1 + c.Keys.Distinct())), "measure": int64(c.Passes)}
+	if !maps.Equal(announced, want) || !maps.Equal(steps, want) {
+		t.Errorf("the steps %v were announced and %v reported, want %v", announced, steps, want)
 	}
 }
 
