@@ -54,6 +54,13 @@ func TestPeerStates(t *testing.T) {
 		if p.link != s.link || p.intent != s.intent || p.trust != s.trust {
 			t.Fatalf("%s: got link %d, intent %d, trust %d; want %d, %d, %d", s.name, p.link, p.intent, p.trust, s.link, s.intent, s.trust)
 		}
+
+		// The rules for forks see the state only through these facts.
+		facts := m.Facts("b")
+		up := s.link == linked || s.link == greeted
+		if facts.Linked != up || facts.Forked != (s.trust == forked) || facts.Confirmed != (s.trust == confirmed) {
+			t.Errorf("%s: got the facts %+v", s.name, facts)
+		}
 	}
 }
 
