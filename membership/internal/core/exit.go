@@ -21,6 +21,11 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 	if f := n.facts(now); f.Exit(from, m.Self, m.Ring.Epoch).Action == admission.Merge {
 		n.take(now, f.ExitPart(m.Self, m.Ring.Epoch), m.Pass, from, out)
 	}
+
+	if m.Ack != 0 && !n.replica.Present(from) {
+		n.mesh.Send(from, &message.Got{Ack: m.Ack}, out)
+	}
+
 	// The sender may still be a member by an operation that it has not seen. If so, tell it.
 	n.mesh.WelcomeIfListed(from, out)
 }

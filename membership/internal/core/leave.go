@@ -109,6 +109,17 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 	}
 }
 
+// reportLeave announces the leave to a member whose epoch the node cannot enter. That member discards
+// the usual announcement, but accepts the report of an exit from any epoch.
+func (n *Node) reportLeave(to string, out *effect.Output) {
+	l := n.leave
+	if l.own == nil {
+		return // the member answers the first announcement with another Welcome
+	}
+	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
+	n.mesh.Send(to, report, out)
+}
+
 // leaveAcked reports whether enough members have acknowledged the leave. If there are other
 // members it requires at least one, even if all appear to be down.
 func (n *Node) leaveAcked() bool {

@@ -62,8 +62,9 @@ func TestCommandsDuringAMergeCanViolate(t *testing.T) {
 		{"a third ring loses a removal by the losing side", "forks-402376301709", sim.NothingLost},
 		// The member is forgotten while it is down, and inserted again. After its reload, it merges an old exit of its own.
 		{"a collected exit returns with an insertion", "forks-738581298811", sim.NoReturn},
-		// A side of one node has remained separate for minutes, and merges just as a member of the other leaves.
-		{"a leave fails while the other members reload", "forks-662145308923", sim.Answered},
+		// A side of one node has remained separate for minutes, and merges just as the other saves a removal.
+		// The removal ends with an error, because the reload would lose it.
+		{"a reload interrupts a removal", "forks-662145308923", sim.Fence},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
