@@ -86,6 +86,95 @@ func TestCastsToAFormerMemberThatHasReturnedAreDropped(t *testing.T) {
 	}
 }
 
+// The table of a standalone node is empty, and a collection deletes the entries of former members.
+func TestCastsToAFormerMemberWithoutAnEntryAreDropped(t *testing.T) {
+	nothing := func(*world) {}
+	leave := func(w *world) { w.leave("n1") }
+	remove := func(w *world) { w.ok("remove", w.Node("n2").Remove(w.Context(), "n1")) }
+	forget := func(w *world) {
+		elapse(time.Minute)
+		if w.Node("n1").State().Collections == 0 {
+			w.Fatal("the ring has not forgotten n3")
+		}
+	}
+	tests := []struct {
+		name, sender, failure string
+		before, after         func(*world)  // run before and after the cast
+		delay                 time.Duration // between the cast and after
+	}{
+		{"the sender leaves", "n1", "killed", nothing, leave, 10 * time.Second},
+		{"the sender is removed", "n1", "killed", nothing, remove, 10 * time.Second},
+		{"the sender leaves before a dial has failed", "n1", "silent", nothing, leave, time.Millisecond},
+		{"the sender has left", "n1", "killed", leave, nothing, 0},
+		{"the ring forgets it under a client", "web", "killed", nothing, forget, 0},
+		{"the ring has forgotten it and the sender leaves", "n1", "killed", forget, leave, 10 * time.Second},
+	}
+	forgetsSoon := func(c *membership.Config) { c.Dir, c.ForgetAfter = "", 20*time.Second }
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			observed(t, 3, forgetsSoon, func(w *world, a *audience) {
+				a.observe(w.AddClient("web"))
+				w.WaitAgree()
+				sender := a.latest[tt.sender]
+				w.leave("n3")
+				elapse(5 * time.Second)
+				failuresOfN3[tt.failure](w)
+				tt.before(w)
+				elapse(time.Second)
+
+				w.ok("know", sender.Kernel().Know("n3", "n3:7022"))
+				w.ok("cast", sender.cast("n3", 0, time.Second))
+				expired := time.After(115 * time.Second) // 90 s, and a dial before and after those
+				elapse(tt.delay)
+				tt.after(w)
+				<-expired
+				checkNoneQueued(w, sender)
+
+				w.Heal()
+				w.Restart("n3")
+				elapse(time.Minute)
+				checkLost(w, sender, 1)
+			})
+		})
+	}
+}
+
+func TestCastsToOtherNodesKeepWaiting(t *testing.T) {
+	// Each function returns the ID of a running node.
+	receivers := map[string]func(*world) string{
+		"it never was a member": func(w *world) string {
+			w.Add("n3")
+			w.ok("know", w.Node("n1").Kernel().Know("n3", "n3:7022"))
+			w.leave("n1")
+			return "n3"
+		},
+		"it is a member again": func(w *world) string {
+			w.leave("n1")
+			w.ok("meet", w.Node("n1").Meet(w.Context(), "n2:7022"))
+			w.WaitAgree()
+			return "n2"
+		},
+	}
+	for name, prepare := range receivers {
+		t.Run(name, func(t *testing.T) {
+			observed(t, 2, func(*membership.Config) {}, func(w *world, a *audience) {
+				sender, id := a.latest["n1"], prepare(w)
+				w.Kill(id)
+				elapse(time.Minute)
+
+				// The queue of a kept node never expires, and a sparse mesh keeps only some members.
+				sender.Kernel().Release(id)
+				w.ok("know", sender.Kernel().Know(id, id+":7022"))
+				w.ok("cast", sender.cast(id, 0, time.Second))
+				elapse(3 * time.Minute)
+				if p, _ := sender.Kernel().Peer(id); p.Queued != 1 {
+					w.Errorf("%d casts are queued, want 1", p.Queued)
+				}
+			})
+		})
+	}
+}
+
 // A program may use a removed node as it uses any other node outside the ring.
 func TestProgramKeepsReachingAFormerMember(t *testing.T) {
 	for name, fail := range failuresOfN3 {
@@ -115,10 +204,7 @@ func TestProgramKeepsReachingAFormerMember(t *testing.T) {
 					w.ok("waiting call", <-waited)
 					w.ok("later cast", sender.cast("n3", 0, time.Second))
 					elapse(time.Minute)
-
-					if missing, reported := sender.missing(), sender.reportedFor("app"); missing != lost || reported != lost {
-						w.Errorf("%d casts are missing and %d were reported, want %d", missing, reported, lost)
-					}
+					checkLost(w, sender, lost)
 				})
 			})
 		}
@@ -140,5 +226,13 @@ func checkNoneQueued(w *world, sender *observer) {
 	sender.checkCasts()
 	if n := sender.Kernel().Stats().QueuedCasts; n != 0 {
 		w.Errorf("%d casts are queued", n)
+	}
+}
+
+// checkLost checks that the given number of a node's casts were not delivered, and that each was reported once.
+func checkLost(w *world, sender *observer, lost int) {
+	w.Helper()
+	if missing, reported := sender.missing(), sender.reportedFor("app"); missing != lost || reported != lost {
+		w.Errorf("%d casts are missing and %d were reported, want %d", missing, reported, lost)
 	}
 }
