@@ -73,6 +73,10 @@ const (
 	// Dropped reports that Count casts from this node to Server on Node were
 	// discarded. Reason is "queue" (the queue overflowed), "gave-up",
 	// "not-connected", "closed", or an error code sent by Node.
+	//
+	// "gave-up" means that Config.MaxRetries dials failed or, in a cluster of package
+	// membership, that the queue for a former member expired after 90 s of failed
+	// dials. An expiry causes no GaveUp event, and does not count in Stats.GaveUp.
 	Dropped
 
 	// Unconfirmed reports that a connection broke before Node acknowledged Count
