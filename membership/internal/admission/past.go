@@ -1,10 +1,7 @@
 package admission
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"slices"
-	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -54,20 +51,6 @@ type Exit struct {
 	Own     *placement.Entry `cbor:"1,keyasint,omitempty"`
 	RingIDs []uint64         `cbor:"2,keyasint,omitempty"` // ascending
 	Epoch   uint64           `cbor:"3,keyasint,omitempty"` // the ID of the ring's epoch when the node came out of it
-	Seeds   SeedsHash        `cbor:"4,keyasint,omitempty"` // the node's seeds at that time
-}
-
-// A SeedsHash identifies a list of seeds. It is 0 if the list is empty, or not known. The values are saved.
-type SeedsHash uint64
-
-// HashSeeds returns the hash of a list of seeds, which does not depend on their order or on repetitions.
-func HashSeeds(seeds []string) SeedsHash {
-	if len(seeds) == 0 {
-		return 0
-	}
-	distinct := slices.Compact(slices.Sorted(slices.Values(seeds)))
-	sum := sha256.Sum256([]byte(strings.Join(distinct, "\n")))
-	return SeedsHash(binary.BigEndian.Uint64(sum[:]))
 }
 
 // concerns reports whether x is an exit from the given ring. listing, which may be nil, is that
@@ -85,17 +68,17 @@ func (x Exit) in(epoch uint64) *placement.Entry {
 	return tombstonesOf(x.Own)
 }
 
-// Restored returns p with its derived fields. A saved state omits Exits if there is only one, whose seeds are not known.
+// Restored returns p with its derived fields. A saved state omits Exits if there is only one.
 func (p Past) Restored() Past {
 	p.ring = message.Identity{}.With(p.RingIDs)
 	if len(p.Exits) == 0 && p.Own != nil {
-		p.Exits = []Exit{{Own: p.Own, RingIDs: p.ring.RingIDs, Epoch: p.Epoch}}
+		p.Exits = []Exit{{p.Own, p.ring.RingIDs, p.Epoch}}
 	}
 	return p
 }
 
 // With returns the past with one more exit.
-func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint64, seeds SeedsHash) Past {
+func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint64) Past {
 	all := slices.Clone(p.RingIDs)
 	for _, e := range ringIDs {
 		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
@@ -105,7 +88,7 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 	}
 	ring := message.Identity{}.With(ringIDs)
-	last := Exit{own, ring.RingIDs, epoch, seeds}
+	last := Exit{own, ring.RingIDs, epoch}
 	var exits []Exit
 	for _, x := range p.Exits {
 		if !x.concerns(ring, nil) {
@@ -114,7 +97,7 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 		ids := slices.Concat(last.RingIDs, x.RingIDs)
 		slices.Sort(ids)
-		last = Exit{placement.Merge(last.Own, x.in(epoch)), slices.Compact(ids), epoch, seeds}
+		last = Exit{placement.Merge(last.Own, x.in(epoch)), slices.Compact(ids), epoch}
 	}
 	if last.Own != nil {
 		exits = append(exits, last)
@@ -130,21 +113,6 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 
 // Left reports whether the node has been in a ring, and came out of it.
 func (p Past) Left(ring message.Identity) bool { return p.ring.SharesID(ring) }
-
-// hadSeeds reports whether the node is known to have had the given seeds at each of its exits from a ring.
-func (p Past) hadSeeds(ring message.Identity, seeds SeedsHash) bool {
-	found := false
-	for _, x := range p.Exits {
-		if !x.concerns(ring, nil) {
-			continue
-		}
-		if x.Seeds == 0 || x.Seeds != seeds {
-			return false
-		}
-		found = true
-	}
-	return found
-}
 
 // Entry returns the node's last entry in a ring, or nil. The arguments are those of [Exit.concerns].
 func (p Past) Entry(ring message.Identity, listing *placement.Entry) (own *placement.Entry) {

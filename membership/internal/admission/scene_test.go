@@ -91,30 +91,22 @@ func (s *scene) alone() {
 	clear(s.table)
 }
 
-// leftWithSeeds makes the node remember that it had the seeds then when it left the sender's ring. It has the
-// seeds now, and has entered another ring by the given arrival.
-func (s *scene) leftWithSeeds(then, now admission.SeedsHash, arrival admission.Arrival) {
-	s.senderIn(2)
-	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Left, "me"), s.in.Reserved, 0, then)
-	s.Seeds, s.Past.Arrival = now, arrival
-}
-
 // exit makes the node remember that it has left the sender's ring.
 func (s *scene) exit() {
-	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Left, "me"), s.in.Reserved, 0, 0)
+	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Left, "me"), s.in.Reserved, 0)
 }
 
 // leftAndMoved makes the node remember that it has left the sender's ring, by an exit that its own entry supersedes.
 func (s *scene) leftAndMoved() {
 	s.decide("me", placement.Left)
-	s.Past = s.Past.With(s.table["me"], s.in.Reserved, 0, 0)
+	s.Past = s.Past.With(s.table["me"], s.in.Reserved, 0)
 	s.decide("me", placement.Met)
 }
 
 // leftBehind puts the sender into a ring that this node, which may rejoin, has given up by itself.
 func (s *scene) leftBehind() {
 	s.senderIn(2)
-	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Evicted, "me"), s.in.Reserved, 0, 0)
+	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Evicted, "me"), s.in.Reserved, 0)
 	s.Readmit = true
 }
 
@@ -153,7 +145,7 @@ func (s *scene) stray() {
 func (s *scene) strayListingSender() {
 	s.stray()
 	s.table["you"] = s.in.Self
-	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0, 0)
+	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0)
 	s.Past.Arrival = admission.ByReturn
 }
 
@@ -178,7 +170,7 @@ func (s *scene) senderWasAddedAgain() {
 func (s *scene) wasAddedAgain() {
 	removal := s.op(nil, "me", placement.Removed, "third")
 	s.in.Peer = placement.Merge(s.in.Peer, removal)
-	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0, 0)
+	s.Past = s.Past.With(s.in.Peer, s.in.Reserved, 0)
 	s.table["me"] = s.op(removal, "me", placement.Met, "me")
 }
 

@@ -25,7 +25,7 @@ type savedState struct {
 	Epoch     *message.Epoch `cbor:"7,keyasint,omitempty"` // only in files of version 2
 	PastEpoch uint64         `cbor:"8,keyasint,omitempty"`
 
-	PastExits []admission.Exit `cbor:"9,keyasint,omitempty"` // only if there are several, or one has seeds
+	PastExits []admission.Exit `cbor:"9,keyasint,omitempty"` // only if there are several
 
 	JoinedAsSeed bool              `cbor:"10,keyasint,omitempty"` // the only arrival that earlier releases know
 	Arrival      admission.Arrival `cbor:"11,keyasint,omitempty"`
@@ -47,7 +47,7 @@ func MarshalState(s effect.State) ([]byte, error) {
 		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, PastEpoch: s.Past.Epoch, Epoch: s.Epoch,
 		JoinedAsSeed: s.Past.Arrival == admission.AsSeed, Arrival: s.Past.Arrival,
 	}
-	if exits := s.Past.Exits; len(exits) > 1 || len(exits) == 1 && exits[0].Seeds != 0 {
+	if len(s.Past.Exits) > 1 {
 		saved.PastExits = s.Past.Exits
 	}
 	return wire.Marshal(saved)

@@ -46,9 +46,6 @@ type Config struct {
 	Operators []ed25519.PublicKey
 	Sign      ed25519.PrivateKey
 
-	// Seeds lets a node that has left tell whether an operator has changed its seeds since.
-	Seeds admission.SeedsHash `json:"-"`
-
 	Liveness liveness.Config
 	Observer admission.Observer `json:"-"` // lets the simulator count the rules that apply
 }

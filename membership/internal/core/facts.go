@@ -22,7 +22,7 @@ func (n *Node) facts(now time.Time) *admission.Facts {
 	return &admission.Facts{
 		View: view{n}, Observer: n.cfg.Observer, ID: r.ID, Ring: r.Ring, Epoch: r.Epoch, Policy: r.Policy(), Past: n.past,
 		Alone: r.Alone(), Writing: r.Writing(), Leaving: n.leave != nil, StaysOut: n.StaysOut(), Full: r.Table.Len() >= r.Limit(),
-		Signed: r.Signed(), Readmit: n.cfg.AutoReadmit, Seeds: n.cfg.Seeds,
+		Signed: r.Signed(), Readmit: n.cfg.AutoReadmit,
 		JustResumed: n.resumed && n.startedRecently(now),
 		JustJoined:  now.Before(n.joined.Add(linkGrace * n.cfg.Period)),
 		JustMoved:   now.Before(n.changedSides.Add(linkGrace * n.cfg.Period)),

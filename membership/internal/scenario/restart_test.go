@@ -71,49 +71,41 @@ func TestRemovedSeedLeadsANewClientToTheCluster(t *testing.T) {
 }
 
 // Both seeds leave, and restart together. The second joins the first, which goes away before a member has dialed it.
-// The members must still reach the second, unless an operator has changed its seeds to move it.
-func TestSeedThatLeftReturnsUnlessItsSeedsChanged(t *testing.T) {
-	tests := []struct {
-		name  string
-		seeds []string // of n2, once it has left
-		want  string   // its ring
-	}{
-		{"the same seeds", []string{"n1:7022", "n2:7022"}, "n2 n3 n4"},
-		{"in another order", []string{"n2:7022", "n1:7022"}, "n2 n3 n4"},
-		{"other seeds", []string{"n1:7022"}, "n2"},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			left := false
-			config := clustertest.Config{Node: func(c *membership.Config) {
-				c.Join = []string{"n1:7022", "n2:7022"}
-				if left && c.ID == "n2" {
-					c.Join = tt.seeds
-				}
-			}}
-			bubble(t, config, 4, func(w *world) {
-				for _, id := range []string{"n1", "n2"} {
-					w.leave(id)
-					w.ok("close", w.Node(id).Close())
-				}
-				left = true
+// The second cannot tell that from a move to another cluster, so it must stay separate, and the members must report that.
+func TestSeedThatMayHaveMovedIsReported(t *testing.T) {
+	config := func(c *membership.Config) { c.Join = []string{"n1:7022", "n2:7022"} }
+	observed(t, 4, config, func(w *world, a *audience) {
+		for _, id := range []string{"n1", "n2"} {
+			w.leave(id)
+			w.ok("close", w.Node(id).Close())
+		}
 
-				// The partition only keeps the members from dialing n1 in time.
-				w.Partition("n3", "n4")
-				w.Restart("n1")
-				elapse(time.Second)
-				w.Restart("n2")
-				elapse(5 * time.Second)
-				w.wantRing("n1 n2", "n1", "n2")
+		// The partition only keeps the members from dialing n1 in time.
+		w.Partition("n3", "n4")
+		w.Restart("n1")
+		elapse(time.Second)
+		w.Restart("n2")
+		elapse(5 * time.Second)
+		w.wantRing("n1 n2", "n1", "n2")
+		w.leave("n1")
+		w.ok("close", w.Node("n1").Close())
+		w.Heal()
 
-				w.leave("n1")
-				w.ok("close", w.Node("n1").Close())
-				elapse(2 * time.Second)
-				w.Restart("n2") // the seeds at its leave must outlast the process
-				w.Heal()
-				elapse(5 * time.Minute)
-				w.wantRing(tt.want, "n2")
-			})
-		})
-	}
+		elapse(5 * time.Minute)
+		w.wantRing("n3 n4", "n3", "n4")
+		for _, id := range []string{"n2", "n3", "n4"} {
+			if !a.latest[id].reportsSeparation() {
+				w.Errorf("%s does not report the separate cluster", id)
+			}
+		}
+
+		w.meet("n2", "n3")
+		elapse(5 * time.Minute)
+		w.wantRing("n2 n3 n4", "n2", "n3", "n4")
+		for _, id := range []string{"n2", "n3", "n4"} {
+			if a.latest[id].reportsSeparation() {
+				w.Errorf("%s reports a separate cluster after the merge", id)
+			}
+		}
+	})
 }

@@ -157,9 +157,6 @@ func (r *Run) boot(h *world.Host, now time.Time, s effect.State, rng *rand.Rand,
 	}
 	c.Durable = !h.Disk.None
 	c.Observer = r.countRule
-	if r.hasSeeds(h) {
-		c.Seeds = 1 // the seeds of a host never change
-	}
 	if r.plan.Hosts[h.Index].Abstains {
 		c.ForgetAfter = 0
 	}
