@@ -18,6 +18,7 @@ type leaving struct {
 	own    *placement.Entry // the node's tombstone; nil until it is saved
 	rec    *liveness.Rec
 	acks   []string // the members that have acknowledged it
+	ahead  []string // the members whose epoch the node cannot enter
 	need   int
 	again  time.Time
 	until  time.Time
@@ -31,6 +32,13 @@ func (l *leaving) next() time.Time {
 		return time.Time{}
 	}
 	return l.again
+}
+
+// noteAhead records that the node cannot enter the epoch of a member.
+func (l *leaving) noteAhead(id string) {
+	if !slices.Contains(l.ahead, id) {
+		l.ahead = append(l.ahead, id)
+	}
 }
 
 // Leave removes this node from the ring, and makes it standalone.
@@ -99,25 +107,22 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 	m := &message.Rumor{
 		Ring: n.replica.Ring, Self: l.own, Recs: []*liveness.Rec{l.rec}, Pass: message.PassAll, Ack: uint64(l.ticket),
 	}
+
+	// A member in another epoch discards that announcement, but considers the report of an exit.
+	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
+
 	for _, p := range n.mesh.Peers() {
-		if p.Member() && !slices.Contains(l.acks, p.ID) {
+		switch {
+		case slices.Contains(l.acks, p.ID):
+		case p.Up() && slices.Contains(l.ahead, p.ID):
+			n.mesh.Send(p.ID, report, out)
+		case p.Member():
 			n.mesh.Send(p.ID, m, out)
 		}
 	}
 	if n.leaveAcked() || timer.Due(l.until, now) {
 		n.finishLeave(now, nil, out)
 	}
-}
-
-// reportLeave announces the leave to a member whose epoch the node cannot enter. That member discards
-// the usual announcement, but accepts the report of an exit from any epoch.
-func (n *Node) reportLeave(to string, out *effect.Output) {
-	l := n.leave
-	if l.own == nil {
-		return // the member answers the first announcement with another Welcome
-	}
-	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
-	n.mesh.Send(to, report, out)
 }
 
 // leaveAcked reports whether enough members have acknowledged the leave. If there are other
