@@ -145,3 +145,31 @@ func TestBurstOfUrgentUpdatesOmitsPredecessors(t *testing.T) {
 		}
 	}
 }
+
+// A ring may have thousands of records of former members, which are not urgent.
+func TestRecordsOfUnknownFormerMembersAreNotGossiped(t *testing.T) {
+	for status, want := range map[liveness.Status]bool{liveness.Alive: true, liveness.Down: false, liveness.Left: false} {
+		w := newWorld(t, core.Config{}, "a", "b", "c")
+		w.must(w.meet("b", "a"))
+		w.must(w.meet("c", "a"))
+		w.run(10 * time.Second)
+
+		gossiped := false
+		w.loses = func(from string, m message.Message) bool {
+			if rumor, ok := m.(*message.Rumor); ok && from == "a" {
+				gossiped = gossiped || slices.ContainsFunc(rumor.Recs, func(r *liveness.Rec) bool { return r.Node == "gone" })
+			}
+			return false
+		}
+		rec := liveness.Boot(w.now, liveness.Rec{Node: "gone"}, w.rng)
+		rec.Status = status
+		self, _ := w.nodes["b"].Entries().Get("b")
+		items := &message.Items{Ring: w.nodes["b"].Identity(), Self: self, Recs: []*liveness.Rec{&rec}}
+		w.do("a", func(m *member, out *effect.Output) { m.Receive(w.now, "b", items, out) })
+		w.run(time.Second)
+
+		if !w.knows("a", "gone") || gossiped != want {
+			t.Errorf("status %v: merged %t, gossiped %t; want true, %t", status, w.knows("a", "gone"), gossiped, want)
+		}
+	}
+}

@@ -53,3 +53,18 @@ func TestRunsFromOneBackupHaveDifferentEpochs(t *testing.T) {
 		t.Errorf("got epochs %d and %d, want different ones above %d", first.Epoch, second.Epoch, backup.Epoch)
 	}
 }
+
+// A process that has left must not change its record, because that could supersede its leave.
+func TestAdmissionRenewsOnlyARunningProcess(t *testing.T) {
+	for _, left := range []bool{false, true} {
+		r := newRig(t)
+		if left {
+			r.d.Leave(r.now, &r.out)
+		}
+		before := *r.d.Self()
+		r.d.Admit(r.now, before.Born+1000, &r.out)
+		if renewed := r.d.Self().Born != before.Born; renewed == left {
+			t.Errorf("left %t: the birth time went from %d to %d", left, before.Born, r.d.Self().Born)
+		}
+	}
+}

@@ -106,15 +106,17 @@ func TestViolationInAForkNeedsACommand(t *testing.T) {
 func TestRegressionsThatCanMeetTheLimit(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	tests := []struct {
-		name, file string
-		limit      sim.Invariant
+		name  string
+		plan  sim.Plan
+		limit sim.Invariant
 	}{
-		{"a side with a removal follows the other", "forks-60415731852", sim.NothingLost},
-		{"one Welcome deletes a record, and brings an older one", "forks-932079381144", sim.NoReturn},
+		{"a side with a removal follows the other", saved(t, "forks-60415731852"), sim.NothingLost},
+		{"the same, as drawn", family(t, "forks").Draw(60415731852), sim.NothingLost},
+		{"one Welcome deletes a record, and brings an older one", saved(t, "forks-932079381144"), sim.NoReturn},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			plan, passed := saved(t, tt.file), false
+			plan, passed := tt.plan, false
 			for range 20 {
 				failure := playStrictly(plan)
 				if failure == nil {
