@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270103025353-c2ba06d95839
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270103031806-713d6e75baf6
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270103085039-37519b3d8521
 	github.com/zeebo/xxh3 v1.2.1
 )
 
