@@ -45,7 +45,7 @@ var checks = []check{
 		shown: "{seeds} fault schedules"},
 	{name: "pool-rollout",
 		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts of each of six kinds",
-		command: long + "-parallel 6 -tags rollout -run TestRolloutsOfAPool ./cmd/clusterluck/internal/harness/lan",
+		command: long + "-tags rollout -run TestRolloutsOfAPool ./cmd/clusterluck/internal/harness/lan",
 		shown:   "{restarts} restarts, {calls} calls, {casts} casts"},
 	{name: "churn",
 		what:    "In simulated clusters that replace nodes and forget their IDs, no forgotten node returns from an old disk or message, and no tombstone outlives its limit",
