@@ -24,9 +24,10 @@ func (ep *endpoint) Progress(asyncLimit time.Duration) (busy func() bool) {
 	return p.isBusy
 }
 
-// AsyncProgress is like Progress for the Async functions of casts that are running now.
+// AsyncProgress is like Progress, but ignores deferred replies. It does wait for the queued messages, because
+// any cast among them may start an Async function.
 func (ep *endpoint) AsyncProgress(asyncLimit time.Duration) (busy func() bool) {
-	p := &progress{ep: ep, asyncLimit: asyncLimit, passed: time.Now()}
+	p := &progress{ep: ep, asyncLimit: asyncLimit, ignoresCalls: true}
 	return p.isBusy
 }
 
@@ -52,8 +53,9 @@ func (ep *endpoint) Idle() bool {
 // A progress follows a marker through the mailbox, and then the work that has outlived its handler. The
 // endpoint's lock guards it.
 type progress struct {
-	ep         *endpoint
-	asyncLimit time.Duration
+	ep           *endpoint
+	asyncLimit   time.Duration
+	ignoresCalls bool
 
 	queued bool       // the marker has entered the mailbox
 	passed time.Time  // when the server reached it; zero until then
@@ -99,5 +101,7 @@ func (p *progress) pass() {
 
 func (p *progress) passLocked() {
 	p.passed = time.Now()
-	p.calls = slices.Collect(p.ep.calls.all)
+	if !p.ignoresCalls {
+		p.calls = slices.Collect(p.ep.calls.all)
+	}
 }
