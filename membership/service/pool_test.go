@@ -77,7 +77,7 @@ func TestRunDrainsPoolsBeforeEntities(t *testing.T) {
 }
 
 // asyncWorker configures the server "p", whose casts work for the requested time under Async, and no kinds.
-// The event "block" keeps the server itself busy. It registers a pool of that name if pooled is set.
+// It registers a pool of that name if pooled is set.
 func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*service.Config) {
 	serve := func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, d time.Duration) (bool, error) {
@@ -89,10 +89,6 @@ func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*servi
 				}
 				return true, ctx.Err()
 			})
-		})
-		genserver.Handle(s, "block", func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
-			time.Sleep(d)
-			return true, nil
 		})
 		return nil
 	}
@@ -110,17 +106,14 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 	tests := []struct {
 		name           string
 		pooled         bool
-		length, age    time.Duration // of the function; its age is that at the signal, and negative if the cast is still queued
+		length, age    time.Duration // of the function; its age is that at the signal
 		wantFinished   bool
 		wantStopWithin time.Duration
 	}{
 		{"longer than a call timeout", false, 9 * time.Second, 0, true, 9 * time.Second},
 		{"endless", false, time.Hour, 0, false, 10 * time.Second},
 		{"endless and old", false, time.Hour, time.Minute, false, 0},
-		{"queued", false, 8 * time.Second, -time.Second, true, 9 * time.Second},
-		{"queued and endless", false, time.Hour, -time.Second, false, 10 * time.Second},
 		{"in a pool", true, 9 * time.Second, 0, true, 9 * time.Second},
-		{"queued in a pool", true, 8 * time.Second, -time.Second, true, 9 * time.Second},
 		{"old in a pool", true, 69 * time.Second, time.Minute, true, 9 * time.Second},
 		{"endless in a pool", true, time.Hour, 0, false, 10 * time.Second},
 	}
@@ -130,15 +123,10 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 				var finished atomic.Int32
 				var log strings.Builder
 				a := w.start("a", asyncWorker(tt.pooled, &finished, &log))
-				if tt.age < 0 {
-					if err := genserver.Cast(w.Context(), a.node.Kernel(), "p", "block", -tt.age); err != nil {
-						w.Fatal(err)
-					}
-				}
 				if err := genserver.Cast(w.Context(), a.node.Kernel(), "p", "work", tt.length); err != nil {
 					w.Fatal(err)
 				}
-				w.pass(max(tt.age, 0))
+				w.pass(tt.age)
 
 				began := time.Now()
 				a.signal()
@@ -296,12 +284,12 @@ func TestRunLogsTheWorkOfAServerThatItDoesNotStop(t *testing.T) {
 			w.Fatal(err)
 		}
 		defer server.Stop(w.Context())
-		queueCasts(w.T, a.node, 400) // steps 3, 4 and 5 have time for 100 each
+		queueCasts(w.T, a.node, 300)
 		w.pass(50 * time.Millisecond)
 
 		a.signal()
 		if err := a.wait(); err != nil || !regexp.MustCompile(`server=q count=(99|100)\n`).MatchString(log.String()) {
-			w.Errorf("Run = %v, and the log lacks the last quarter of the casts:\n%s", err, &log)
+			w.Errorf("Run = %v, and the log lacks the last third of the casts:\n%s", err, &log)
 		}
 	})
 }

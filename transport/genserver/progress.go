@@ -24,10 +24,9 @@ func (ep *endpoint) Progress(asyncLimit time.Duration) (busy func() bool) {
 	return p.isBusy
 }
 
-// AsyncProgress is like Progress, but ignores deferred replies. It does wait for the queued messages, because
-// any cast among them may start an Async function.
+// AsyncProgress is like Progress for the Async functions of casts that are running now.
 func (ep *endpoint) AsyncProgress(asyncLimit time.Duration) (busy func() bool) {
-	p := &progress{ep: ep, asyncLimit: asyncLimit, ignoresCalls: true}
+	p := &progress{ep: ep, asyncLimit: asyncLimit, passed: time.Now()}
 	return p.isBusy
 }
 
@@ -53,9 +52,8 @@ func (ep *endpoint) Idle() bool {
 // A progress follows a marker through the mailbox, and then the work that has outlived its handler. The
 // endpoint's lock guards it.
 type progress struct {
-	ep           *endpoint
-	asyncLimit   time.Duration
-	ignoresCalls bool
+	ep         *endpoint
+	asyncLimit time.Duration
 
 	queued bool       // the marker has entered the mailbox
 	passed time.Time  // when the server reached it; zero until then
@@ -101,7 +99,5 @@ func (p *progress) pass() {
 
 func (p *progress) passLocked() {
 	p.passed = time.Now()
-	if !p.ignoresCalls {
-		p.calls = slices.Collect(p.ep.calls.all)
-	}
+	p.calls = slices.Collect(p.ep.calls.all)
 }
