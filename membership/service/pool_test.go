@@ -77,7 +77,7 @@ func TestRunDrainsPoolsBeforeEntities(t *testing.T) {
 }
 
 // asyncWorker configures the server "p", whose casts work for the requested time under Async, and no kinds.
-// It registers a pool of that name if pooled is set.
+// The event "block" keeps the server itself busy. It registers a pool of that name if pooled is set.
 func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*service.Config) {
 	serve := func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, d time.Duration) (bool, error) {
@@ -89,6 +89,10 @@ func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*servi
 				}
 				return true, ctx.Err()
 			})
+		})
+		genserver.Handle(s, "block", func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
+			time.Sleep(d)
+			return true, nil
 		})
 		return nil
 	}
@@ -106,14 +110,17 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 	tests := []struct {
 		name           string
 		pooled         bool
-		length, age    time.Duration // of the function; its age is that at the signal
+		length, age    time.Duration // of the function; its age is that at the signal, and negative while the cast is queued
 		wantFinished   bool
 		wantStopWithin time.Duration
 	}{
 		{"longer than a call timeout", false, 9 * time.Second, 0, true, 9 * time.Second},
 		{"endless", false, time.Hour, 0, false, 10 * time.Second},
 		{"endless and old", false, time.Hour, time.Minute, false, 0},
+		{"queued and within a call timeout", false, 4900 * time.Millisecond, -time.Second, true, 5900 * time.Millisecond},
+		{"queued and longer than a call timeout", false, 5100 * time.Millisecond, -time.Second, false, 6 * time.Second},
 		{"in a pool", true, 9 * time.Second, 0, true, 9 * time.Second},
+		{"queued in a pool", true, 8 * time.Second, -time.Second, true, 9 * time.Second},
 		{"old in a pool", true, 69 * time.Second, time.Minute, true, 9 * time.Second},
 		{"endless in a pool", true, time.Hour, 0, false, 10 * time.Second},
 	}
@@ -123,9 +130,15 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 				var finished atomic.Int32
 				var log strings.Builder
 				a := w.start("a", asyncWorker(tt.pooled, &finished, &log))
+				if tt.age < 0 {
+					if err := genserver.Cast(w.Context(), a.node.Kernel(), "p", "block", -tt.age); err != nil {
+						w.Fatal(err)
+					}
+				}
 				if err := genserver.Cast(w.Context(), a.node.Kernel(), "p", "work", tt.length); err != nil {
 					w.Fatal(err)
 				}
+				synctest.Wait() // otherwise a function of age 0 may not have begun
 				w.pass(tt.age)
 
 				began := time.Now()
@@ -140,6 +153,39 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Casts arrive twice as fast as the server handles them. If it kept accepting them during the stop, its
+// backlog would outgrow StopTimeout.
+func TestBusyServerStopsOnceItsBacklogIsDone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var handled atomic.Int32
+		a := w.start("a", forwarder(func(context.Context, int) error {
+			handled.Add(1)
+			return nil
+		}))
+		queueCasts(w.T, a.node, 60)
+
+		var accepted int32 = 60
+		var producer sync.WaitGroup
+		producer.Go(func() {
+			for genserver.Cast(w.Context(), a.node.Kernel(), "q", "forward", 0) == nil {
+				accepted++
+				w.pass(50 * time.Millisecond)
+			}
+		})
+		w.pass(10 * time.Millisecond)
+
+		began := time.Now()
+		a.signal()
+		if err, took := a.wait(), time.Since(began); err != nil || took > 6200*time.Millisecond {
+			w.Errorf("Run = %v after %v, want nil after 6.1s", err, took)
+		}
+		producer.Wait()
+		if handled.Load() != accepted {
+			w.Errorf("the server handled %d of %d casts", handled.Load(), accepted)
+		}
+	})
 }
 
 // Calls and casts by key keep the server busy at all times. They must neither delay the stop, nor fail before the node has left.
