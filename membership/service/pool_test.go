@@ -91,7 +91,7 @@ func asyncWorker(pooled bool, finished *atomic.Int32, log io.Writer) func(*servi
 			})
 		})
 		genserver.Handle(s, "block", func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
-			time.Sleep(d)
+			<-time.After(d)
 			return true, nil
 		})
 		return nil
