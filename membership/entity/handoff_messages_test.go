@@ -14,6 +14,9 @@ import (
 // These tests cover a parcel whose receiver fails. After a rollout, hosts in store mode may still hold
 // messages in memory, so they send parcels too.
 
+// longestBackoff is the time within which every failing message in memory runs again, with its jitter.
+const longestBackoff = 30 * time.Second
+
 // withParcel runs test in both modes. The host n2 holds five failing deposits to the key to, and its
 // only heir is n3.
 func withParcel(t *testing.T, test func(t *testing.T, b *bank, to string)) {
@@ -87,7 +90,7 @@ func TestParcelDoesNotWaitForAReceiverThatHasCrashed(t *testing.T) {
 		// The drain's own withdrawal can cancel the first parcel. Its messages are then retried at once unless
 		// they are postponed, and one that is in flight would miss the next parcel.
 		b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Hour) })
-		elapse(10 * time.Second)
+		elapse(longestBackoff)
 		b.Partition("n3")
 		drained := b.startDrain("n2", time.Minute)
 		elapse(5 * time.Second)
@@ -104,6 +107,20 @@ func TestParcelDoesNotWaitForAReceiverThatHasCrashed(t *testing.T) {
 	})
 }
 
+// postponeDeposits returns when every failing deposit is postponed for 0.5 to 1.2 s more.
+//
+// A drain's own withdrawal can cancel its first parcel. A message that is not postponed is then sent to its
+// key at once, and misses the next parcel.
+func (b *bank) postponeDeposits() {
+	// The jitter grows with the delay, so the backoff is shortened first.
+	b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Second) })
+	elapse(longestBackoff)
+
+	due := time.Now().Add(2500 * time.Millisecond)
+	b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Until(due)) })
+	elapse(2 * time.Second)
+}
+
 // The receiver adopts and delivers the messages, but is replaced before its reply arrives.
 func TestParcelInDoubtIsNotSentToAReplacement(t *testing.T) {
 	replacements := map[string]func(*bank){
@@ -113,7 +130,7 @@ func TestParcelInDoubtIsNotSentToAReplacement(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
 			withParcel(t, func(t *testing.T, b *bank, to string) {
-				elapse(10 * time.Second) // so that n2 is in a long backoff
+				b.postponeDeposits()
 				network := b.Network()
 				network.Refuse(transporttest.Any) // no relay can carry the reply
 				network.Change("n3", "n2", func(f *transporttest.Faults) { f.Hold = true })
