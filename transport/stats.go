@@ -85,7 +85,7 @@ type Stats struct {
 	// Dead holds up to 100 GenServers that have crashed permanently, or whose supervisor
 	// has given up, until their name is registered again. It maps each name to the time
 	// when a request from another node was last refused, or to the zero time. It omits the
-	// names that start with "$".
+	// names that start with "$", and temporary children with their descendants.
 	Dead map[string]time.Time
 }
 
