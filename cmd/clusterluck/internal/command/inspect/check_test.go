@@ -7,6 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 func TestCheckFailsWithTheReasonOfAMember(t *testing.T) {
@@ -18,10 +19,63 @@ func TestCheckFailsWithTheReasonOfAMember(t *testing.T) {
 		w.ID, w.Digest = "a", "0123456789abcdef"
 		e := new(app.Env)
 		r := checkReply{Nodes: []*report.Witness{w}}
-		r.judge(t.Context(), e, w)
+		r.compareRings(t.Context(), e, w)
+		r.gatherReports()
+		r.degradeFor(degrading)
 		var out strings.Builder
 		if err := writeCheck(e, &out, r); err != nil || r.exitError("") == nil || !strings.Contains(out.String(), want) {
 			t.Errorf("want a failure and %q, got %v, %v:\n%s", want, r.exitError(""), err, &out)
+		}
+	}
+}
+
+func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
+	diagnosis := func(typ string) report.Diagnosis {
+		return report.Diagnosis{Problems: []clusterhttp.Problem{{Type: typ}}}
+	}
+	node := func(w report.Witness) []*report.Witness {
+		w.ID = "a"
+		return []*report.Witness{&w}
+	}
+	tests := []struct {
+		reply         checkReply
+		phrase        string
+		fails, blocks bool // check exits 6; check --restart does
+	}{
+		{checkReply{Nodes: node(report.Witness{Differs: []string{"x"}, MissBy: []string{"b"}})}, "different ring: a", true, true},
+		{checkReply{Nodes: node(report.Witness{Error: "x", MissBy: []string{"b"}})}, "no response: a", true, true},
+		{checkReply{Nodes: node(report.Witness{MissBy: []string{"b"}})}, "some members cannot reach each other", true, true},
+		{checkReply{Nodes: node(report.Witness{Separate: "x"})}, "a separate cluster has the same seeds", true, true},
+		{checkReply{UnreachableReplicas: []string{"x"}}, "some replicas cannot be reached", true, true},
+		{checkReply{DeadReplicas: []string{"x"}}, "some replicas have died", true, true},
+		{checkReply{EvictionBlocked: "x"}, "eviction is blocked", true, true},
+		{checkReply{StoreError: "x"}, "", true, true},
+		{checkReply{Diagnosis: diagnosis("no-host")}, "", true, true},
+		{checkReply{Diagnosis: report.Diagnosis{Unhosted: []string{"x"}}}, "kinds without a host: x", false, false},
+		{checkReply{Diagnosis: diagnosis("empty-pool")}, "some pools are empty", true, false},
+		{checkReply{Diagnosis: diagnosis("dead-server")}, "some servers are not running", true, false},
+		{checkReply{Diagnosis: diagnosis("store-fault")}, "some hosts cannot use their store", true, true},
+		{checkReply{Diagnosis: diagnosis("parked")}, "some messages or alarms are parked", true, false},
+		{checkReply{Diagnosis: diagnosis("undeliverable")}, "some messages are undeliverable", true, false},
+		{checkReply{Diagnosis: diagnosis("unserved")}, "", true, false},
+		{checkReply{Diagnosis: report.Diagnosis{Paused: []string{"x"}}}, "paused kinds: x", false, false},
+	}
+	if len(tests) != len(problems) {
+		t.Fatalf("got %d cases for %d problems", len(tests), len(problems))
+	}
+
+	for i, tt := range tests {
+		r := tt.reply
+		if got := strings.Join(r.phrases(), "; "); got != tt.phrase {
+			t.Errorf("problem %d: got the phrase %q, want %q", i, got, tt.phrase)
+		}
+		r.degradeFor(degrading)
+		if r.Degraded != tt.blocks {
+			t.Errorf("problem %d blocks a restart: %t, want %t", i, r.Degraded, tt.blocks)
+		}
+		r.degradeFor(repairable)
+		if err := r.exitError(""); (err != nil) != tt.fails {
+			t.Errorf("problem %d: got the error %v, want a failure: %t", i, err, tt.fails)
 		}
 	}
 }
