@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -56,6 +57,8 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	if err := e.checkTableFlags(cmd, p, from, to); err != nil {
 		return err
 	}
+
+	// An assignment may be in the middle of a move, so it is always planned in steps.
 	if a := from.Assignment; a != nil {
 		if err := e.rejectFlags(cmd, "is stored in the assignment; --to-rf and --to-partitions change it", "partitions", "rf", "table-seed"); err != nil {
 			return err
@@ -63,6 +66,7 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 		side := plan.Side{Name: from.Name, Nodes: len(from.Nodes), Partitions: len(a.Partitions), Replicas: a.Replicas, Seed: a.Seed}
 		return e.planSteps(cmd, p, *a, side, from, to)
 	}
+
 	before, err := e.tableBefore(cmd, p, from, to)
 	if err != nil {
 		return err
@@ -74,18 +78,8 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	if err != nil {
 		return cli.Usagef("%s: %w", to.Name, err)
 	}
-	set, progress, err := e.planKeys(cmd.Context(), p)
-	if err != nil {
-		return err
-	}
-	if set != nil {
-		defer set.Close()
-	}
-	result, err := plan.Partitions(cmd.Context(), before, after, from.Name, to.Name, set, p.top, progress.Add)
-	progress.Done()
-	if errors.Is(err, hashring.ErrOptions) {
-		return cli.Usagef("%s and %s divide the keys differently: %w", from.Name, to.Name, err)
-	}
+
+	result, err := e.compareTables(cmd.Context(), p, before, after, from.Name, to.Name)
 	if err != nil {
 		return err
 	}
@@ -95,23 +89,57 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	}
 	setZones(&result.From, from, activeNodes(from.Nodes, before))
 	setZones(&result.To, to, activeNodes(to.Nodes, after))
-	e.warnOfUnknownZones(after.Replicas(), from, to)
-	if n := result.Table.NoSurvivor; n > 0 {
-		e.note("warning: no replica survives for %s, so readers find no copy until the data has moved; --steps shows a safe order", plural(n, "partition"))
-	}
-	e.checkBalance(to, p.table.drain, after.Replicas(), result.Table.Nodes)
-	if from.Partitions != nil && after != to.Partitions {
-		e.checkRefill(result)
-	}
+
+	e.warnOfTablePlan(p, result, from, to, after)
+
+	// Save before printing, so that no plan is shown for a table that could not be written.
 	if p.table.write != "" {
 		if err := writeTable(p.table.write, after); err != nil {
 			return cli.Failedf("%w", err)
 		}
 		e.note("wrote %s", p.table.write)
 	}
+	return e.printTablePlan(p, result)
+}
+
+// compareTables returns the moves between two tables, and their effect on the keys of p, if it has any.
+func (e *env) compareTables(ctx context.Context, p *planCommand, before, after *hashring.PartitionTable, fromName, toName string) (*plan.Plan, error) {
+	set, progress, err := e.planKeys(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if set != nil {
+		defer set.Close()
+	}
+
+	result, err := plan.Partitions(ctx, before, after, fromName, toName, set, p.top, progress.Add)
+	progress.Done()
+	if errors.Is(err, hashring.ErrOptions) {
+		return nil, cli.Usagef("%s and %s divide the keys differently: %w", fromName, toName, err)
+	}
+	return result, err
+}
+
+// warnOfTablePlan prints the warnings about a plan that ends with the table after.
+func (e *env) warnOfTablePlan(p *planCommand, result *plan.Plan, from, to *topology.Topology, after *hashring.PartitionTable) {
+	e.warnOfUnknownZones(after.Replicas(), from, to)
+	if n := result.Table.NoSurvivor; n > 0 {
+		e.note("warning: no replica survives for %s, so readers find no copy until the data has moved; --steps shows a safe order", plural(n, "partition"))
+	}
+	e.checkBalance(to, p.table.drain, after.Replicas(), result.Table.Nodes)
+
+	derivedFromSaved := from.Partitions != nil && after != to.Partitions
+	if derivedFromSaved {
+		e.checkRefill(result)
+	}
+}
+
+// printTablePlan prints the plan for a partition table, as text or JSON.
+func (e *env) printTablePlan(p *planCommand, result *plan.Plan) error {
 	if !p.json {
 		return writePartitionPlan(e.stdout, result, p.top, p.keys.seed)
 	}
+
 	units := planUnits()
 	units["moved_share"] = "fraction of the partitions whose owner changes, 0 to 1"
 	units["moved_over_optimum"] = "ratio; can be below 1 because a new node owns partitions only after a second step"

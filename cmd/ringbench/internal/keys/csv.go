@@ -199,36 +199,74 @@ func (c *csvReader) checkNarrow(l line, fields []string) {
 	}
 }
 
-// nextTable reports whether a row is a header with other columns, and if so finds the
-// key and the time in it. Gap reports that the line above the row was skipped.
+// nextTable reports whether a row is a header with other columns, and if so switches the reader
+// to them. Gap reports that the line above the row was skipped.
+//
+// Below the header "time,key,size", whose second column holds the key, the results are:
+//
+//	row             with a gap  without  reason
+//	key,size,zone   true        true     it shares two names with the header
+//	key,zone        true        false    it shares only one
+//	zone,size,time  an error    false    it neither begins like the header nor has the key's column
+//	host,zone       false       false    it shares no name
+//	key,size,17     false       false    a number or a time is not a name
+//	time,key,size   false       false    its columns are the same
 func (c *csvReader) nextTable(line int64, fields, previous []string, gap bool) (bool, error) {
+	if !c.mayBeHeader(fields, gap) {
+		return false, nil
+	}
+
+	shared := matching(c.header, func(name string) bool {
+		name = strings.TrimSpace(name)
+		return name != "" && column(fields, name) >= 0
+	})
+	needed := 2
+	if gap {
+		needed = 1 // the gap is evidence too
+	}
+	if shared >= needed {
+		return true, c.switchTable(line, fields)
+	}
+
+	// A full row of words after a gap is suspicious if the previous row had a number or a time.
+	if gap && slices.ContainsFunc(previous, isValue) && !slices.Contains(fields, "") {
+		c.warnOnce("header", "line %d may be the header of another table but is read as data; keep one table per file", line)
+	}
+	return false, nil
+}
+
+// mayBeHeader reports whether a row has the form of another table's header. It runs for every row,
+// so the cheap tests come first.
+func (c *csvReader) mayBeHeader(fields []string, gap bool) bool {
+	if len(fields) < 2 {
+		return false
+	}
+	hinted := gap || fields[0] == c.header[0] || slices.Contains(fields, c.header[c.key])
+	return hinted && !slices.Equal(fields, c.header) && !slices.ContainsFunc(fields, isValue)
+}
+
+// switchTable makes header the current one, and finds the columns of the key and the time in it.
+func (c *csvReader) switchTable(line int64, header []string) error {
 	key := strings.TrimSpace(c.header[c.key])
-	if len(fields) < 2 || !gap && fields[0] != c.header[0] && !slices.Contains(fields, c.header[c.key]) ||
-		slices.Equal(fields, c.header) || slices.ContainsFunc(fields, isValue) {
-		return false, nil
-	}
-	shared := matching(c.header, func(name string) bool { name = strings.TrimSpace(name); return name != "" && column(fields, name) >= 0 })
-	if shared < 2 && (!gap || shared == 0) {
-		if gap && len(previous) > 0 && slices.ContainsFunc(previous, isValue) && !slices.Contains(fields, "") {
-			c.warnOnce("header", "line %d may be the header of another table but is read as data; keep one table per file", line)
-		}
-		return false, nil
-	}
 	find := func(i int) (int, error) {
 		name := strings.TrimSpace(c.header[i])
-		if i = column(fields, name); i < 0 {
+		if i = column(header, name); i < 0 {
 			return i, &InputError{Source: c.name, Line: line, Err: fmt.Errorf(
-				"a second table starts here, with the header %s and no column %s; keep one table per file", excerpts(fields), textfile.Excerpt(name))}
+				"a second table starts here, with the header %s and no column %s; keep one table per file", excerpts(header), textfile.Excerpt(name))}
 		}
 		return i, nil
 	}
+
+	// find takes the names from the old header, so that is replaced last.
 	var err error
-	if c.key, err = find(c.key); err == nil && c.at >= 0 {
+	c.key, err = find(c.key)
+	if err == nil && c.at >= 0 {
 		c.at, err = find(c.at)
 	}
-	c.header = fields
+	c.header = header
+
 	c.warnOnce("table", "another table starts on line %d; reading its column %s too", line, textfile.Excerpt(key))
-	return true, err
+	return err
 }
 
 // sepLine returns the delimiter that a line such as sep=; declares.
