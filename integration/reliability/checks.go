@@ -44,7 +44,7 @@ var checks = []check{
 			long + "-run 'TestSeeds|TestSchedules$' ./membership/internal/scenario -long=moderate -first-schedule 7341000 -schedules 300",
 		shown: "{seeds} fault schedules"},
 	{name: "pool-rollout",
-		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts of each of six kinds",
+		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts in each of six configurations",
 		command: long + "-tags rollout -run TestRolloutsOfAPool ./cmd/clusterluck/internal/harness/lan",
 		shown:   "{restarts} restarts, {calls} calls, {casts} casts"},
 	{name: "churn",

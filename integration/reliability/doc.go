@@ -6,6 +6,6 @@
 //	go run ./integration/reliability -list
 //	go run ./integration/reliability -page             only regenerate the page
 //
-// ledger.json holds the result and the commit of each check's latest run,
+// ledger.json holds the result, the date and the commit of each check's latest run,
 // including a failed one.
 package main

@@ -66,12 +66,12 @@ func (l ledger) writePage(top string) error {
 
 const intro = `# Reliability
 
-This page records the latest long run of each check, at the commit that its row names. A single violation fails a row, which then says
-**FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
+This page records the latest long run of each check, with its date and commit. A row says nothing about later changes to the code.
+A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
 A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
-| check | claim | tested with | violations | commit |
-|---|---|---|---|---|
+| check | claim | tested with | violations | date | commit |
+|---|---|---|---|---|---|
 `
 
 const limits = `
@@ -86,9 +86,12 @@ A new range of seeds can fail for these reasons, even where its row shows no vio
 - **A call among separated replicas can time out** without any fault, while [another replica runs jobs of its key](docs/reference/networks.md#without-a-network).
   That occasionally fails one of the entities' schedules without faults.
 
-One outcome is counted, but is no violation. During a fork, a node can *misjudge its side*, and leave the larger one. It is a violation
-only if the node knew that its side was larger, or if the cluster does not converge.
 [Testing](docs/internals/testing.md#limits-of-the-protocol) describes the limits of membership.
+
+### Misjudged sides
+
+During a fork, a node can *misjudge its side*, and leave the larger one. A row of the simulator mentions that outcome if it occurred.
+It is a violation only if the node knew that its side was larger, or if the cluster does not converge.
 `
 
 const usage = `
@@ -112,10 +115,11 @@ func (l ledger) markdown() string {
 	for _, c := range checks {
 		i := slices.IndexFunc(l, func(e entry) bool { return e.Check == c.name })
 		if i < 0 {
-			fmt.Fprintf(&b, "| %s | %s | not run yet | | |\n", c.name, c.what)
+			fmt.Fprintf(&b, "| %s | %s | not run yet | | | |\n", c.name, c.what)
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].violations(), l[i].Commit)
+		e := l[i]
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", c.name, c.what, e.summary(c), e.violations(), e.Date, e.Commit)
 	}
 	b.WriteString(limits + usage + "```sh\n")
 	for _, e := range l {
@@ -142,8 +146,10 @@ func (e entry) summary(c check) string {
 		}
 		return grouped(n)
 	})
-	if n, ok := e.Counts.get("misjudged sides"); ok {
-		text += fmt.Sprintf("; a node misjudged its side in %s", grouped(n))
+
+	// Every run of the simulator has this count. A row mentions it only if it occurred.
+	if n, _ := e.Counts.get("misjudged sides"); n > 0 {
+		text += fmt.Sprintf("; a node [misjudged its side](#misjudged-sides) in %s", grouped(n))
 	}
 	return text
 }

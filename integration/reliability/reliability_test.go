@@ -82,8 +82,12 @@ func TestSummary(t *testing.T) {
 	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	found.add("misjudged_sides", 0)
+	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB"; got != want {
+		t.Errorf("with no misjudged side: got %q, want %q", got, want)
+	}
 	found.add("misjudged_sides", 3)
-	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB; a node misjudged its side in 3"; got != want {
+	if got, want := (entry{Counts: found}).summary(c), "1,147 kills, 20.4 MB; a node [misjudged its side](#misjudged-sides) in 3"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
