@@ -93,11 +93,5 @@
 // Package clustertest runs a whole cluster inside a test, and injects crashes,
 // partitions and message loss.
 //
-// # Methods for other packages
-//
-// Packages entity and service publish their state through [Cluster.RegisterEntityHost] and the
-// methods whose names begin with Report, such as [Cluster.ReportRegistry]. Applications do not
-// call them.
-//
 // [the page on membership]: https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/membership.md
 package membership

@@ -2,6 +2,8 @@
 
 package main
 
+//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
+
 import (
 	"fmt"
 	"strings"

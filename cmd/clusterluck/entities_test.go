@@ -1,5 +1,7 @@
 package main
 
+//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
+
 import (
 	"strings"
 	"testing"

@@ -15,6 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -32,7 +33,7 @@ func withSeparated(t *testing.T, k entity.Kind[account], test func(*testing.T, *
 			replicas = append(replicas, membership.Replica{ID: node.ID(), Addr: node.Addr(), Kinds: []string{"account"}, Unreachable: true})
 		}
 		for _, node := range b.Nodes() {
-			node.ReportRegistry(replicas, nil)
+			sibling.Of(node).ReportRegistry(replicas, nil)
 			synctest.Wait()
 			b.start(node)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 )
 
 // These tests check the reads by which a host finds the leases of the others.
@@ -115,7 +116,7 @@ func TestNewcomersCallsWaitForAReplicaThatHasNotNoticedIt(t *testing.T) {
 	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.hosts["n2"].Close()
 		b.hosts["n3"].Close()
-		b.Node("n1").ReportRegistry(nil, nil)
+		sibling.Of(b.Node("n1")).ReportRegistry(nil, nil)
 		b.deposit("k", 1, 1)
 		var j journal
 		b.onDeposit.Store(j.hook(700*time.Millisecond, nil))
@@ -124,7 +125,7 @@ func TestNewcomersCallsWaitForAReplicaThatHasNotNoticedIt(t *testing.T) {
 
 		b.start(b.Node("n2"))
 		time.AfterFunc(5*time.Second, func() {
-			b.Node("n1").ReportRegistry([]membership.Replica{{ID: "n2", Kinds: []string{"account"}}}, nil)
+			sibling.Of(b.Node("n1")).ReportRegistry([]membership.Replica{{ID: "n2", Kinds: []string{"account"}}}, nil)
 		})
 		b.succeed(b.update(b.within(time.Minute), b.Node("n2"), "k"))
 		elapse(30 * time.Second)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 )
 
 // These tests check that no handler starts from a state that its host has a reason to doubt.
@@ -67,7 +68,7 @@ func TestLastReplicaDoubtsTheStatesOfItsSeparation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSeparated(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				b.updateThroughAll("k", 3, 100*time.Millisecond)
-				b.Node("n1").ReportRegistry(nil, nil) // the other replicas have deregistered
+				sibling.Of(b.Node("n1")).ReportRegistry(nil, nil) // the other replicas have deregistered
 				elapse(gap)
 
 				var j journal

@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -179,7 +180,7 @@ func TestWatchFollowsSeparatedReplicas(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if !noticed {
-					b.Node("n1").ReportRegistry(nil, nil)
+					sibling.Of(b.Node("n1")).ReportRegistry(nil, nil)
 				}
 				latest := b.follow(ctx, balance, "k")
 				for i := range int64(20) {
@@ -260,7 +261,7 @@ func TestVersionCheckIgnoresTheEntitysOwnCommits(t *testing.T) {
 	}
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		ctx, node := t.Context(), b.Node("n1")
-		node.ReportRegistry(nil, nil)
+		sibling.Of(node).ReportRegistry(nil, nil)
 		testenv.Must(entity.Start(ctx, node, entity.Kind[counter]{Name: "counter", Store: b.store, Handlers: handlers}))
 		latest := b.follow(ctx, read, "k")
 		elapse(time.Second / 2)

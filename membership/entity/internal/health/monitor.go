@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/internal/random"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -393,7 +394,7 @@ func (m *Monitor) publish() {
 		Withdrawn: m.arbiter.withdrawn,
 	}
 	if m.host.Life.Err() == nil {
-		m.host.Router.Cluster().ReportStoreFault(m.host.Router.Kind(), s.Fault)
+		sibling.Of(m.host.Router.Cluster()).ReportStoreFault(m.host.Router.Kind(), s.Fault)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 )
 
 // InStore is the outbox of a host in store mode. The store's queue holds every message and alarm until it has
@@ -44,7 +45,7 @@ func NewInStore(c scheduler.Config, client *store.QueueClient, records store.Bac
 func (o *InStore) Run() {
 	go func() {
 		o.MeasureBacklog(o.measure)
-		o.router.Cluster().ReportUnhosted(o.Kind, nil)
+		sibling.Of(o.router.Cluster()).ReportUnhosted(o.Kind, nil)
 	}()
 	o.Scheduler.Run()
 }
@@ -98,10 +99,10 @@ func (o *InStore) measure() (store.Backlog, error) {
 	defer cancel()
 	b, err := o.queue.Measure(ctx)
 	if err != nil {
-		o.router.Cluster().ReportUnhosted(o.Kind, nil) // the last counts would be mistaken for current ones
+		sibling.Of(o.router.Cluster()).ReportUnhosted(o.Kind, nil) // the last counts would be mistaken for current ones
 		return b, err
 	}
 	o.AddWaits(&b)
-	o.router.Cluster().ReportUnhosted(o.Kind, o.measureUnhosted(ctx))
+	sibling.Of(o.router.Cluster()).ReportUnhosted(o.Kind, o.measureUnhosted(ctx))
 	return b, nil
 }
