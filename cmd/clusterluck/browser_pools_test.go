@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
@@ -48,7 +49,13 @@ func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
 
 // The manual shows this cluster. scripts/pictures.sh takes the screenshot from here.
 func TestBrowserShowsHealthyPools(t *testing.T) {
-	nodes := formRing(t, "web", "a", "b", "c")
+	// With the default name, the manual's picture would say "in ring ring".
+	web := node(t, "web")
+	if err := web.Join(t.Context(), "shop"); err != nil {
+		t.Fatal(err)
+	}
+	nodes := []*membership.Cluster{web, node(t, "a", web.Addr()), node(t, "b", web.Addr()), node(t, "c", web.Addr())}
+	converge(t, nodes, len(nodes))
 	servePool(t, "images", nodes[1], nodes[2])
 	servePool(t, "mail", nodes[2], nodes[3])
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -13,12 +14,12 @@ import (
 func Example_callsBetweenNodes() {
 	ctx := context.Background()
 	cookie := transport.NewCookie()
-	ada, err := transport.Start(ctx, transport.Config{ID: "ada", Addr: "127.0.0.1:0", Cookie: cookie})
+	ada, err := transport.Start(ctx, transport.Config{ID: "ada", Addr: "127.0.0.1:0", Cookie: cookie, Logger: slog.Default()})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer ada.Close()
-	bob, err := transport.Start(ctx, transport.Config{ID: "bob", Cookie: cookie})
+	bob, err := transport.Start(ctx, transport.Config{ID: "bob", Cookie: cookie, Logger: slog.Default()})
 	if err != nil {
 		log.Fatal(err)
 	}

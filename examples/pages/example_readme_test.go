@@ -18,7 +18,7 @@ func Example_callPool() {
 	defer cancel()
 
 	cookie := transport.NewCookie() // the secret that all nodes share
-	start := func(id string, seeds ...string) *membership.Cluster {
+	start := func(id string, seeds ...string) (*membership.Cluster, *genserver.Server) {
 		node, err := membership.Start(ctx, membership.Config{
 			ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds,
 			Logger: slog.Default(), // reports lost casts, crashed servers and unreachable seeds
@@ -26,7 +26,7 @@ func Example_callPool() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		_, err = genserver.Start(node.Kernel(), "greeter", func(_ context.Context, s *genserver.Server) error {
+		server, err := genserver.Start(node.Kernel(), "greeter", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "hello", func(_ context.Context, _ genserver.From, name string) (string, error) {
 				return id + " greets " + name, nil
 			})
@@ -35,11 +35,11 @@ func Example_callPool() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		return node
+		return node, server
 	}
-	ams := start("ams-1")
+	ams, server := start("ams-1")
 	defer ams.Close()
-	fra := start("fra-1", ams.Addr())
+	fra, _ := start("fra-1", ams.Addr())
 	defer fra.Close()
 	if err := fra.WaitConverged(ctx); err != nil {
 		log.Fatal(err)
@@ -53,9 +53,10 @@ func Example_callPool() {
 	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
 	reply, err := membership.CallPool[string](ctx, pool, call) // runs on the owner of user:42
 	fmt.Println(reply, err)
-	err = pool.Drain(ctx) // before the server stops: leave the pool, and wait for the requests in flight
-	fmt.Println(err)
+	drainErr := pool.Drain(ctx) // leave the pool; senders now choose other members
+	stopErr := server.Stop(ctx) // finish the requests that this node has accepted
+	fmt.Println(drainErr, stopErr)
 	// Output:
 	// ams-1 greets Ada <nil>
-	// <nil>
+	// <nil> <nil>
 }

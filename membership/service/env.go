@@ -14,6 +14,8 @@ import (
 // those names; a delay of 0 disables it. FromEnv does not read the command's config file,
 // and has no variable for --container, which selects the defaults of the command's image.
 //
+// [The table of settings] lists the variables, with their fields and defaults.
+//
 // The HTTP server has the defaults of [Config], not those of the command: its routes are below
 // /cluster, it generates no token, and it does not move to a free port.
 //
@@ -23,6 +25,8 @@ import (
 //
 // The node logs to standard error, where FromEnv also warns of each unknown variable that begins
 // with CLUSTERLUCK_. The error names every invalid variable, and wraps membership.ErrConfig.
+//
+// [The table of settings]: https://github.com/clusterluck/clusterluck/blob/main/docs/reference/settings.md
 func FromEnv() (Config, error) { return FromEnvWithStore(nil) }
 
 // FromEnvWithStore is like [FromEnv], but sets Config.Store. Unless store is nil, it chooses no ID,
