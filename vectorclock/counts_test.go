@@ -3,6 +3,7 @@ package vectorclock_test
 import (
 	"errors"
 	"maps"
+	"strconv"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -17,6 +18,9 @@ func TestFromCounts(t *testing.T) {
 	}{
 		{"nil map", nil, nil},
 		{"extreme counts", map[string]uint64{"c": 3, "a": 0, "b": vectorclock.MaxCount}, nil},
+		{"most actors that are sorted in place", manyCounts(12), nil},
+		{"one actor more", manyCounts(13), nil},
+		{"two faults, of which the first actor's is reported", map[string]uint64{"a": vectorclock.MaxCount + 1, "\xff": 1}, vectorclock.ErrCount},
 		{"empty name", map[string]uint64{"a": 1, "": 1}, vectorclock.ErrActor},
 		{"name that is not UTF-8", map[string]uint64{"\xff": 1}, vectorclock.ErrActor},
 		{"count over the limit", map[string]uint64{"a": vectorclock.MaxCount + 1}, vectorclock.ErrCount},
@@ -38,6 +42,14 @@ func TestFromCounts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func manyCounts(n int) map[string]uint64 {
+	counts := make(map[string]uint64)
+	for i := range n {
+		counts[strconv.Itoa(i)] = uint64(i)
+	}
+	return counts
 }
 
 func TestCountsIncludeAWriteAfterClone(t *testing.T) {
