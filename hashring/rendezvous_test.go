@@ -60,6 +60,8 @@ func TestRendezvousMatchesReference(t *testing.T) {
 		{"some nodes", 20, []int{1, 1, 1, 1000}, 400},
 		{"all but one even", 64, append(make([]int, 63), 2), 150},
 		{"one more than few", 65, []int{1, 2, 4, 8, 16}, 150},
+		{"too few nodes to search by weight", 47, []int{1, 2}, 150},
+		{"just enough nodes to search by weight", 48, []int{1, 2}, 150},
 		{"many nodes", 300, []int{1, 10, 100}, 50},
 	}
 	for _, tt := range tests {
