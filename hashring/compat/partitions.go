@@ -3,6 +3,7 @@ package compat
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -17,6 +18,36 @@ import (
 type partitions struct {
 	owners []uint32 // by partition
 	next   []uint32 // by server: its successor in the order of the names' hashes
+}
+
+// AppendPartitionOwners appends to dst the IDs of the first n nodes of a partition, and
+// returns the extended slice. The partitions are numbered from 0. The first node is the
+// partition's owner, as from GetPartitionOwner of buraksezer/consistent, and the order is that of
+// its GetClosestNForPartition. A key's partition is its hash modulo Options.Partitions.
+//
+// It appends all nodes if t has fewer than n, and none if n < 1. It takes O(n) time, and does
+// not allocate if dst has enough capacity.
+//
+// Only [BuraksezerV0] and [BuraksezerV1] have partitions. For any other scheme, the error
+// wraps [errors.ErrUnsupported]. For a number that is not below Options.Partitions, or is
+// negative, it wraps [hashring.ErrOptions]. On error, dst is returned unchanged.
+func (t *Table) AppendPartitionOwners(dst []string, partition, n int) ([]string, error) {
+	if !t.opts.Scheme.partitioned() {
+		return dst, fmt.Errorf("compat: scheme %v has no partitions: %w", t.opts.Scheme, errors.ErrUnsupported)
+	}
+	if partition < 0 || partition >= t.opts.Partitions {
+		return dst, fmt.Errorf("compat: got partition %d, want 0 to %d: %w", partition, t.opts.Partitions-1, hashring.ErrOptions)
+	}
+	if len(t.ids) == 0 {
+		return dst, nil
+	}
+
+	server := t.parts.owners[partition]
+	for range min(n, len(t.ids)) {
+		dst = append(dst, t.ids[server])
+		server = t.parts.next[server]
+	}
+	return dst, nil
 }
 
 // newPartitions gives each partition in turn to the first server on c that is not full.

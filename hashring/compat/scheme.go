@@ -18,6 +18,9 @@ const (
 	// Libmemcached is libmemcached with MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED. An ID is
 	// "host:port". A trailing ":11211" is not hashed, so it is optional. A server with
 	// a very small share of the weight can own no keys.
+	//
+	// The ID of a Unix socket is "path:0". An IPv6 host has brackets only if the client was
+	// given them. Any other spelling places most keys elsewhere.
 	Libmemcached Scheme = iota + 1
 
 	// LibmemcachedPlain is libmemcached with MEMCACHED_BEHAVIOR_KETAMA alone, which
@@ -73,8 +76,8 @@ const (
 	// the order in which they were added.
 	BuraksezerV0
 
-	// BuraksezerV1 is buraksezer/consistent v1.1 with its default ReplicaKey. It has the IDs
-	// and options of [BuraksezerV0], but places keys differently.
+	// BuraksezerV1 is buraksezer/consistent v1.0, and v1.1 with its default ReplicaKey. It has
+	// the IDs and options of [BuraksezerV0], but places keys differently.
 	BuraksezerV1
 
 	// Serialx is serialx/hashring as of July 2020, with its default hash. An ID is the
