@@ -34,6 +34,9 @@ func (r *zoneRule) take(held int) bool {
 	return held < r.level
 }
 
+// wants is like take, but does not use up a spare replica.
+func (r zoneRule) wants(held int) bool { return r.take(held) }
+
 // A quota is a node's share of the replicas in a partition table, rounded down and up.
 type quota struct {
 	lo, hi int32
@@ -58,34 +61,57 @@ type fraction struct{ part, whole int64 }
 // It divides the replicas as if there were no zones, pins the zones on the side of the
 // rule that is violated more, and repeats with the other zones (Bitran and Hax, 1981).
 func newShares(nodes []placedNode, zoneOf func(int) string, partitions, replicas int) shares {
-	s := shares{zones: make([]int32, len(nodes)), fractions: make([]fraction, len(nodes)), quotas: make([]quota, len(nodes))}
-	numbers := make(map[string]int32)
-	var sizes []int32
-	free := make([]int32, len(nodes))
-	for i := range nodes {
-		zone, ok := numbers[zoneOf(i)]
-		if !ok {
-			zone = int32(len(sizes))
-			numbers[zoneOf(i)], sizes = zone, append(sizes, 0)
-		}
-		s.zones[i], free[i] = zone, int32(i)
-		sizes[zone]++
+	zones, sizes := numberZones(len(nodes), zoneOf)
+	s := shares{
+		rule:      newZoneRule(slices.Sorted(slices.Values(sizes)), replicas),
+		zones:     zones,
+		fractions: make([]fraction, len(nodes)),
+		quotas:    make([]quota, len(nodes)),
 	}
-	s.rule = newZoneRule(slices.Sorted(slices.Values(sizes)), replicas)
+
+	// The free nodes are those whose zones are not pinned yet. divide needs the heaviest first.
+	free := make([]int32, len(nodes))
+	for i := range free {
+		free[i] = int32(i)
+	}
 	slices.SortStableFunc(free, func(a, b int32) int { return cmp.Compare(nodes[b].weight, nodes[a].weight) })
+
 	for {
-		pinned := s.violations(sizes, free, divide(nodes, free, replicas))
+		proportional := divide(nodes, free, replicas)
+		pinned := s.violations(sizes, free, proportional)
 		if len(pinned) == 0 {
-			s.addGroup(free, divide(nodes, free, replicas), partitions, replicas)
+			s.addGroup(free, proportional, partitions, replicas)
 			return s
 		}
+
+		// A pinned zone divides its own replicas, and leaves the rest to the next round.
 		for _, pin := range pinned {
 			inZone := func(node int32) bool { return s.zones[node] == pin.zone }
 			group := slices.DeleteFunc(slices.Clone(free), func(node int32) bool { return !inZone(node) })
 			s.addGroup(group, divide(nodes, group, pin.replicas), partitions, pin.replicas)
-			free, replicas = slices.DeleteFunc(free, inZone), replicas-pin.replicas
+			free = slices.DeleteFunc(free, inZone)
+			replicas -= pin.replicas
 		}
 	}
+}
+
+// numberZones numbers the zones of n nodes in the order of their first nodes. It returns the
+// number of each node's zone, and the size of each zone.
+func numberZones(n int, zoneOf func(int) string) (zones, sizes []int32) {
+	zones = make([]int32, n)
+	numbers := make(map[string]int32)
+	for node := range zones {
+		name := zoneOf(node)
+		zone, ok := numbers[name]
+		if !ok {
+			zone = int32(len(sizes))
+			numbers[name] = zone
+			sizes = append(sizes, 0)
+		}
+		zones[node] = zone
+		sizes[zone]++
+	}
+	return zones, sizes
 }
 
 // A division gives each node of a list the fraction parts[i]/whole of the partitions.
