@@ -71,7 +71,7 @@ func BenchmarkTop3(b *testing.B) {
 	})
 }
 
-// BenchmarkFloor measures the lower bound: hashing a key, and one load from a table as large as our ring's lookup index.
+// BenchmarkFloor measures the lower bound: a call that hashes a key, loads from a table as large as our lookup index, and returns a name.
 func BenchmarkFloor(b *testing.B) {
 	ks := keys.Mixed(1<<18, 1)
 	for _, n := range []int{10, 100, 1000} {
@@ -84,7 +84,7 @@ func BenchmarkFloor(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			lookups(b, ks, measure.NewFloor(hot).Owners)
+			lookups(b, ks, measure.NewFloor(hot, keys.Nodes(n)).Owners)
 		})
 	}
 }

@@ -2,6 +2,8 @@ package vectorclock_test
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -180,6 +182,9 @@ func BenchmarkSiblings(b *testing.B) {
 			s.Hash()
 		}
 	})
+	for _, writers := range []int{3, 10} {
+		b.Run(fmt.Sprintf("ReadWriteSync/writers=%d", writers), func(b *testing.B) { benchmarkReadWriteSync(b, writers) })
+	}
 	b.Run("PutAndContext", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
@@ -189,4 +194,33 @@ func BenchmarkSiblings(b *testing.B) {
 			}
 		}
 	})
+}
+
+// benchmarkReadWriteSync lets the writers overwrite a value in turn, on two alternating replicas.
+func benchmarkReadWriteSync(b *testing.B, writers int) {
+	actors := slices.Sorted(maps.Keys(manyCounts(writers)))
+	here, there := new(siblings), new(siblings)
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		context := here.Context()
+		if _, err := here.Put(&context, actors[i%writers], "value"); err != nil {
+			b.Fatal(err)
+		}
+		there.Sync(here)
+		here, there = there, here
+	}
+}
+
+func BenchmarkFromCounts(b *testing.B) {
+	for _, n := range []int{3, 10, 100} {
+		b.Run(fmt.Sprintf("entries=%d", n), func(b *testing.B) {
+			counts := manyCounts(n)
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := vectorclock.FromCounts(counts, 1); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
+	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
 // A contender that breaks a law may be fast only because it does.
@@ -119,5 +120,48 @@ func TestEveryWorkloadHasEverySize(t *testing.T) {
 				t.Errorf("%s is not listed with %d entries", name, n)
 			}
 		}
+	}
+}
+
+// Every store must find the same orderings. The first message of a key is newer than the stored
+// clock. The second is then concurrent with the store's own write, or older if it was overtaken.
+func TestStoresFindTheSameOrderings(t *testing.T) {
+	for _, sets := range []int{1, 20} {
+		traffic := newTraffic(50, sets, 3)
+		want := 0
+		arrived := make(map[int]int) // by key: the number of its newest message, plus one
+		for _, m := range traffic.order {
+			switch key := m / messagesPerKey; {
+			case arrived[key] == 0:
+				want += int(vectorclock.Before)
+			case arrived[key] <= m:
+				want += int(vectorclock.Concurrent)
+			default:
+				want += int(vectorclock.After)
+			}
+			arrived[m/messagesPerKey] = m + 1
+		}
+
+		for i, c := range storeContenders() {
+			if got := c.open(traffic)(); got != want {
+				t.Errorf("contender %d, %s, %d sets: the orderings add up to %d, want %d", i, c.name, sets, got, want)
+			}
+		}
+	}
+}
+
+// Syncthing's counts are times, so it cannot take the tests of the other contenders.
+func TestSyncthingMergesAndDecodes(t *testing.T) {
+	var p syncthingCalls
+	es := entries(5, rand.New(rand.NewPCG(seed, 0)))
+	a, b := p.increment(p.load(es), es[0].actor, 0), p.increment(p.load(es), es[1].actor, 0)
+	if got := p.compare(a, b); got != vectorclock.Concurrent {
+		t.Errorf("two writers are %v, want concurrent", got)
+	}
+
+	merged, _ := p.merge(p.clone(a), b)
+	decoded := mustDecode(p.unmarshal(p.appendTo(nil, merged)))
+	if got := [2]vectorclock.Ordering{p.compare(a, decoded), p.compare(decoded, b)}; got != [2]vectorclock.Ordering{vectorclock.Before, vectorclock.After} {
+		t.Errorf("got the orderings %v with the decoded merge, want before and after", got)
 	}
 }

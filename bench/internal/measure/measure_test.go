@@ -14,7 +14,7 @@ import (
 // A contender that does the work twice must measure about twice as slow. The tolerance allows for a busy machine; the median of
 // 25 interleaved rounds is normally well within it.
 func TestLookupsMeasureTwiceTheWorkAsTwiceTheTime(t *testing.T) {
-	f := measure.NewFloor(1 << 12)
+	f := measure.NewFloor(1<<12, []string{"a"})
 	// There are more keys than fit in a sample, so the two contenders get different sample sizes.
 	ks := keys.Mixed(1<<18, 1)
 	s := measure.Lookups(measure.Plan{Rounds: 25, Sample: time.Millisecond}, ks, []measure.Contender{
@@ -28,7 +28,7 @@ func TestLookupsMeasureTwiceTheWorkAsTwiceTheTime(t *testing.T) {
 
 // A contender that exceeds CostMax must be dropped.
 func TestLookupsDropSlowContenders(t *testing.T) {
-	f := measure.NewFloor(1 << 12)
+	f := measure.NewFloor(1<<12, []string{"a"})
 	ks := keys.Mixed(1<<10, 1)
 	slow := func(ks []string) (n int) {
 		for range ks {
@@ -88,7 +88,7 @@ func TestAllocsCountsEachOperation(t *testing.T) {
 	if bytes < 32 || bytes > 40 {
 		t.Errorf("%v bytes an operation, want 8 and the slice's share of 24 or so", bytes)
 	}
-	if f := measure.NewFloor(1 << 12); measure.Allocs(1, func() { measure.Keep(f.Owners([]string{"a", "b"})) }) != 0 {
+	if f := measure.NewFloor(1<<12, []string{"a"}); measure.Allocs(1, func() { measure.Keep(f.Owners([]string{"a", "b"})) }) != 0 {
 		t.Error("the floor allocates")
 	}
 }

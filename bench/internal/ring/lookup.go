@@ -30,12 +30,12 @@ func (b *bench) owner(n int, times, floorTimes float64) report.Work {
 		// The lower bound is close to ours, so the two are interleaved in a run of their own.
 		both := measure.Lookups(b.lookups(), b.keys(), []measure.Contender{
 			{Name: "hashring", Run: f.ours().Owners},
-			{Name: "lower bound", Run: measure.NewFloor(hot).Owners},
+			{Name: "lower bound", Run: measure.NewFloor(hot, f.nodes).Owners},
 		})
 		row.SetLowerBound(both[1])
 		over := report.NewRow(name+", over the lower bound", "ns")
 		over.Add("ours", "", both[0])
-		over.Add("lower bound", fmt.Sprintf("xxh3 of the key and one load from %d KiB", hot>>10), both[1])
+		over.Add("lower bound", fmt.Sprintf("a call that hashes the key, loads one word of %d KiB, and returns a name", hot>>10), both[1])
 		over.SetLowerBound(both[1])
 		over.AtMost(floorTimes, "lower bound", both[0], both[1])
 		return []report.Row{row, over}, nil

@@ -28,9 +28,10 @@ func HotBytes(s *hashring.Snapshot) (int, error) {
 	return direct.Len()*int(direct.Type().Elem().Size()) + stale.Len()*int(stale.Type().Elem().Size()), nil
 }
 
-// memory compares the heap per point of the built rings, and reports how much of ours lookups read.
+// memory compares the heap per node of the built placements, whose numbers of points differ. It also reports how much of ours
+// lookups read.
 func (b *bench) memory() report.Work {
-	const name, n, limit, hotLimit = "memory per point, 1000 nodes", 1000, 15, 7
+	const name, n, limit, hotLimit = "memory per node, 1000 nodes", 1000, 15 * points, 7
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -43,7 +44,7 @@ func (b *bench) memory() report.Work {
 			if m.pl == nil {
 				continue
 			}
-			each := float64(m.bytes) / (n * points)
+			each := float64(m.bytes) / n
 			row.AddExact(m.Name, m.Kind.String(), m.Note, each)
 			switch v := report.Num(each); {
 			case m.Kind == peer.Ours:
@@ -52,8 +53,7 @@ func (b *bench) memory() report.Work {
 				row.Rival, row.RivalValue, least = m.Name, v, v
 			}
 		}
-		row.Note = fmt.Sprintf("growth of the live heap during the build, excluding IDs; Snapshot.MemoryBytes reports %.1f B",
-			float64(snap.MemoryBytes())/float64(snap.Points()))
+		row.Note = fmt.Sprintf("growth of the live heap during the build, excluding IDs; Snapshot.MemoryBytes reports %d B", snap.MemoryBytes()/n)
 
 		hot, err := HotBytes(snap)
 		if err != nil {
@@ -65,5 +65,5 @@ func (b *bench) memory() report.Work {
 		return []report.Row{row, part}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
-		fmt.Sprintf("ours <= %d B", limit), fmt.Sprintf("hot part <= %d B", hotLimit)}}
+		fmt.Sprintf("ours <= %d B", limit), fmt.Sprintf("hot part <= %d B per point", hotLimit)}}
 }

@@ -68,7 +68,7 @@ func (b *bench) writer() report.Work {
 		if err != nil {
 			return nil, err
 		}
-		ours, floor, ks := f.ours(), measure.NewFloor(hot), b.keys()
+		ours, floor, ks := f.ours(), measure.NewFloor(hot, f.nodes), b.keys()
 		passes := 12 // about 250 ms, so that a sample spans 25 updates
 		if b.env.Quick {
 			passes = 3

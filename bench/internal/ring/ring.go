@@ -19,7 +19,7 @@ const (
 	seed   = 1
 	// costMax is the time per lookup above which a contender is dropped.
 	costMax = 20 * time.Microsecond
-	// variantsTable holds the batch, zone and rendezvous lookups, which need none of the slow builds.
+	// variantsTable holds the batch, zone, rendezvous and uneven lookups, which need none of the slow builds.
 	variantsTable = "variants"
 	// replicasTable holds the lookups of replicas by rendezvous hashing.
 	replicasTable = "replicas"
@@ -32,16 +32,17 @@ func Group() report.Group { return report.Group{Name: "ring", Works: works} }
 func works(env report.Env) []report.Work {
 	b := &bench{env: env}
 	ws := []report.Work{
-		b.owner(10, 4, 1.7), b.top(10, 6), b.batch(10, 1), b.maglev(10), b.rendezvous(10), b.rendezvousReplicas(10),
-		b.owner(100, 7, 1.8), b.top(100, 6), b.batch(100, 1), b.maglev(100), b.rendezvous(100), b.rendezvousReplicas(100),
-		b.zones(100, 3, 2, 2), b.zones(100, 5, 2, 2.4),
+		b.owner(10, 4, 1.6), b.top(10, 6), b.batch(10, 1), b.maglev(10), b.rendezvous(10), b.rendezvousReplicas(10),
+		b.owner(100, 7, 1.6), b.top(100, 6), b.batch(100, 1), b.maglev(100), b.rendezvous(100), b.rendezvousReplicas(100),
+		b.zones(100, 3, 1.1), b.zones(100, 5, 1.6),
+		b.loneNode(100, 6), b.loneNode(1000, 6), b.hotKey(100, 6), b.twoWeights(100, 2), b.twoWeights(1000, 1.3),
 		b.partitionLookup(2), b.partitionBuild(1), b.parallel(6), b.writer(), b.bounded(),
-		b.owner(1000, 12, 2.3), b.stale(), b.top(1000, 10), b.batch(1000, 1),
+		b.owner(1000, 12, 1.6), b.stale(), b.top(1000, 10), b.batch(1000, 1),
 		b.maglev(1000), b.rendezvous(1000), b.rendezvousReplicas(1000), b.allocations(), b.memory(), b.decode(), b.balance(),
 		b.build(10), b.nodewise(2000), b.update("add", 80), b.update("remove", 30),
 	}
 	if !env.Quick {
-		ws = append(ws, b.owner(10_000, 6, 2.2), b.top(10_000, 3), b.batch(10_000, 2.8), b.maglev(10_000))
+		ws = append(ws, b.owner(10_000, 6, 1.6), b.top(10_000, 3), b.batch(10_000, 2.8), b.maglev(10_000))
 	}
 	return append(ws, b.schemes()...)
 }

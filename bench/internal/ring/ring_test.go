@@ -106,10 +106,25 @@ func TestZoneLoopsFindEveryReplica(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range zoneContenders(s, 5) {
-		if got := c.Run(keys.Mixed(10, 1)); got != 10*5 {
-			t.Errorf("%s finds %d replicas for 10 keys, want 50", c.Name, got)
+	for _, l := range append(zoneLookups(s), zoneLookup{"AppendOwners", s.AppendOwners}) {
+		if got := replicaLoop(l.call, 5)(keys.Mixed(10, 1)); got != 10*5 {
+			t.Errorf("%s finds %d replicas for 10 keys, want 50", l.name, got)
 		}
+	}
+}
+
+// Finding each of three equal zones takes 3 * (1 + 1/2 + 1/3) = 5.5 nodes on average.
+func TestMeanVisited(t *testing.T) {
+	s, err := zoned(300)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ks := keys.Mixed(1000, 1)
+	if got := meanVisited(s, s.AppendOwners, ks, 3); got != 3 {
+		t.Errorf("AppendOwners visits %d nodes, want 3", got)
+	}
+	if got := meanVisited(s, s.AppendZoneOwners, ks, 3); got != 6 {
+		t.Errorf("AppendZoneOwners visits %d nodes, want 6", got)
 	}
 }
 

@@ -2,6 +2,7 @@ package ring
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/bench/internal/keys"
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
@@ -11,30 +12,34 @@ import (
 
 const zoneCount = 3
 
-// zones compares the lookups that spread replicas over three zones with AppendOwners on
-// the same ring. The goals are that AppendZoneOwners takes at most zoneTimes as long, and
-// AppendBalancedOwners at most balancedTimes.
-func (b *bench) zones(n, replicas int, zoneTimes, balancedTimes float64) report.Work {
+// zones measures the lookups that spread replicas over three zones. They pass over the nodes of
+// zones that have enough replicas, so each is compared with AppendOwners for as many nodes as
+// it visits. It may take at most times as long.
+func (b *bench) zones(n, replicas int, times float64) report.Work {
 	name := fmt.Sprintf("%d replicas in %d zones, %s nodes", replicas, zoneCount, size(n))
 	run := func() ([]report.Row, error) {
 		s, err := zoned(n)
 		if err != nil {
 			return nil, err
 		}
-		all := measure.Lookups(b.lookups(), b.keys(), zoneContenders(s, replicas))
-		plain := all[0]
 		var rows []report.Row
-		for i, times := range []float64{zoneTimes, balancedTimes} {
-			spread := all[1+i]
-			row := report.NewRow(name+", "+spread.Name, "ns")
-			row.Add("ours", "", spread)
-			row.Add("ours", "", plain)
-			row.AtMost(times, plain.Name, spread, plain)
+		for _, l := range zoneLookups(s) {
+			visited := meanVisited(s, l.call, b.keys()[:1<<12], replicas)
+			all := measure.Lookups(b.lookups(), b.keys(), []measure.Contender{
+				{Name: l.name, Run: replicaLoop(l.call, replicas)},
+				plainLookup(s, visited),
+				plainLookup(s, replicas),
+			})
+			row := report.NewRow(name+", "+l.name, "ns")
+			for _, series := range all {
+				row.Add("ours", "", series)
+			}
+			row.AtMost(times, all[1].Name, all[0], all[1])
 			rows = append(rows, row)
 		}
 		return rows, nil
 	}
-	goal := fmt.Sprintf("ours/AppendOwners <= %gx, and %gx if balanced", zoneTimes, balancedTimes)
+	goal := fmt.Sprintf("ours/AppendOwners for the visited nodes <= %gx", times)
 	return report.Work{Name: name, Run: run, Goals: []string{goal}, Table: variantsTable}
 }
 
@@ -51,21 +56,50 @@ func zoned(n int) (*hashring.Snapshot, error) {
 	return r.Snapshot(), nil
 }
 
-// zoneContenders returns AppendOwners, followed by the lookups that consider zones. Each
-// returns the number of replicas that it found.
-func zoneContenders(s *hashring.Snapshot, replicas int) []measure.Contender {
-	each := func(lookup func(dst []string, key string, n int) []string) func([]string) int {
-		dst := make([]string, 0, replicas)
-		return func(keys []string) (sum int) {
-			for _, k := range keys {
-				sum += len(lookup(dst, k, replicas))
+// An appendOwners is a lookup of the replicas of a key.
+type appendOwners = func(dst []string, key string, n int) []string
+
+// A zoneLookup is a method that considers zones.
+type zoneLookup struct {
+	name string
+	call appendOwners
+}
+
+func zoneLookups(s *hashring.Snapshot) []zoneLookup {
+	return []zoneLookup{{"AppendZoneOwners", s.AppendZoneOwners}, {"AppendBalancedOwners", s.AppendBalancedOwners}}
+}
+
+// plainLookup returns the contender that looks up n replicas without zones.
+func plainLookup(s *hashring.Snapshot, n int) measure.Contender {
+	return measure.Contender{Name: fmt.Sprintf("AppendOwners of %d", n), Run: replicaLoop(s.AppendOwners, n)}
+}
+
+// replicaLoop returns a loop that looks up every key, and returns the number of replicas that it found.
+func replicaLoop(lookup appendOwners, replicas int) func([]string) int {
+	dst := make([]string, 0, replicas)
+	return func(keys []string) (sum int) {
+		for _, k := range keys {
+			sum += len(lookup(dst, k, replicas))
+		}
+		return sum
+	}
+}
+
+// meanVisited returns the mean number of nodes from a key to the farthest of its replicas, rounded up.
+func meanVisited(s *hashring.Snapshot, lookup appendOwners, keys []string, replicas int) int {
+	visited := 0
+	for _, k := range keys {
+		owners := lookup(nil, k, replicas)
+		missing := len(owners)
+		for node := range s.Successors(k) {
+			visited++
+			if slices.Contains(owners, node.ID) {
+				missing--
 			}
-			return sum
+			if missing == 0 {
+				break
+			}
 		}
 	}
-	return []measure.Contender{
-		{Name: "AppendOwners", Run: each(s.AppendOwners)},
-		{Name: "AppendZoneOwners", Run: each(s.AppendZoneOwners)},
-		{Name: "AppendBalancedOwners", Run: each(s.AppendBalancedOwners)},
-	}
+	return (visited + len(keys) - 1) / len(keys)
 }
