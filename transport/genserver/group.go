@@ -56,12 +56,17 @@ type Child struct {
 
 	// Shutdown limits the time that the child has to shut down gracefully, which
 	// includes handling its queued messages and running its [Server.OnStop] functions.
-	// It excludes the time for which [Server.Stop] waits only for the [Async] functions of casts.
-	// After that it is killed; killing a supervisor also kills its children. A restart
-	// waits for the previous incarnation to terminate, for at most this long. An Init
-	// that is running when the child must shut down has the same time to return. Use
-	// [math.MaxInt64] for no limit. The default is 5 seconds, plus the sum of its
-	// children's limits if the child is a supervisor.
+	// It excludes the time for which [Server.Stop] waits only for the [Async] functions of
+	// casts, also in the child's descendants. After that the child is killed; killing a
+	// supervisor also kills its children. Use [math.MaxInt64] for no limit. The default is 5
+	// seconds, plus the sum of its children's limits if the child is a supervisor.
+	//
+	// A supervisor that is stopping still gives the OnStop functions of a killed child 2
+	// seconds, or Shutdown if that is less. It does not if one handler has taken the whole time
+	// and ignores its context.
+	//
+	// A restart waits for the previous incarnation to terminate, for at most Shutdown. An Init
+	// that is running when the child must shut down has the same time to return.
 	Shutdown time.Duration
 }
 
@@ -106,6 +111,15 @@ type Group struct {
 // deferred fail with [transport.ErrCrashed], and its monitors are notified. Its queued
 // messages are kept for the restarted server. A child that is slow to terminate, to start
 // or to fail delays only the children that the strategy restarts with it.
+//
+// The other children of a restart end after their running handler. They too keep their queued
+// messages, but their deferred calls fail and their [Async] functions are canceled. That applies at any
+// depth: the next incarnation of a nested supervisor takes over its children's messages by name. A
+// child that it no longer lists ends, and its lost casts are logged.
+//
+// A restart does not wait for a call that it holds back. If a handler, Init or OnStop function that it
+// waits for calls a server that cannot start before then, the call fails within milliseconds with
+// [transport.ErrCallCycle], and does not run. Indirect calls are detected if each handler passes on its context.
 //
 // Stopping the supervisor stops its children. It first finishes the restarts in flight, with
 // one attempt each, so that those children handle their queued messages too. A restart that
