@@ -15,8 +15,15 @@ import (
 type pendingServer struct {
 	proceed chan bool     // receives whether to run the init function
 	done    chan struct{} // closed once server and err are set
-	server  *genserver.Server
+	server  runningServer
 	err     error
+}
+
+// A runningServer is one of Config.Servers.
+type runningServer struct {
+	*genserver.Server
+	ended     <-chan struct{} // closed once it handles no more messages, before its OnStop functions run
+	cleanedUp chan struct{}   // closed once those have returned
 }
 
 // attachNode runs before the node takes traffic.
@@ -34,11 +41,13 @@ func (s *service) registerServers(k *transport.Kernel) {
 		registered := make(chan struct{})
 		go func() {
 			defer close(p.done)
-			p.server, p.err = genserver.Start(k, name, func(ctx context.Context, server *genserver.Server) error {
+			p.server.Server, p.err = genserver.Start(k, name, func(ctx context.Context, server *genserver.Server) error {
 				close(registered)
 				if !<-p.proceed {
 					return transport.ErrStopped
 				}
+				p.server.ended, p.server.cleanedUp = ctx.Done(), make(chan struct{})
+				server.OnStop(func(error) { close(p.server.cleanedUp) }) // the first to be registered runs last
 				return s.Servers[name](ctx, server)
 			})
 		}()
@@ -61,10 +70,20 @@ func (s *service) initServers() error {
 		if p.err != nil {
 			return p.err
 		}
-		s.servers = append(s.servers, p.server)
-		go s.watch(p.server, fmt.Sprintf("server %q", p.server.Name()))
+		s.servers = append(s.servers, &p.server)
+		go s.watchServer(&p.server)
 	}
 	return nil
+}
+
+// watchServer fails the service when a server ends. The node leaves its pools first, without waiting for the
+// server's cleanup or for the load balancer, because its share of their requests fails until then.
+func (s *service) watchServer(server *runningServer) {
+	<-server.ended
+	if !s.poolsDraining.Swap(true) {
+		go s.steps.DrainPools(context.Background()) // it ends with the node; the shutdown repeats it, and reports its error
+	}
+	s.watch(server.Server, fmt.Sprintf("server %q", server.Name()))
 }
 
 // abandonServers ends the servers that have not run their init functions.
