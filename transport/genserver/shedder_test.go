@@ -1,0 +1,34 @@
+package genserver
+
+import "testing"
+
+// All calls have a budget of 1200.
+func TestShedderRefuses(t *testing.T) {
+	suspicious := shedder{since: 1000, timeouts: shedTimeouts - 1, lastTrouble: 1200}
+	shedding := shedder{since: 1000, timeouts: shedTimeouts, lastTrouble: 1400, until: 11000}
+	tests := []struct {
+		name                  string
+		state                 shedder
+		now, waited, timeouts int64
+		alone, want           bool
+	}{
+		{"the timeouts of a stall", shedder{}, 1000, 1100, 500, false, false},
+		{"too few timeouts", suspicious, 1400, 1100, 0, false, false},
+		{"timeouts for too short a time", suspicious, 1300, 1100, 1, false, false},
+		{"enough timeouts", suspicious, 1301, 1100, 1, false, true},
+		{"timeouts without a queue", suspicious, 1400, 200, 1, false, false},
+		{"outdated timeouts", suspicious, 2401, 1100, 1, false, false},
+		{"fresh", shedding, 1500, 200, 0, false, false},
+		{"stale", shedding, 1500, 201, 0, false, true},
+		{"stale and alone", shedding, 1500, 600, 0, true, false},
+		{"half expired and alone", shedding, 1500, 601, 0, true, true},
+		{"after the end", shedding, 11000, 1100, 0, false, false},
+		{"a timeout after the end", shedding, 11000, 1100, 1, false, true},
+	}
+	for _, tt := range tests {
+		head := queueHead{now: tt.now, waited: tt.waited, budget: 1200, timeouts: tt.timeouts}
+		if got := tt.state.refuses(head, func() bool { return !tt.alone }); got != tt.want {
+			t.Errorf("%s: refuses = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
