@@ -29,6 +29,24 @@ type localAddr struct {
 	bits  int        // the length of its mask
 	name  string     // of the interface
 	flags net.Flags
+	state addrState
+}
+
+// An addrState is the operating system's opinion of an address.
+type addrState uint8
+
+const (
+	primary    addrState = iota
+	secondary            // a further IPv4 address in one network, or a temporary IPv6 address
+	deprecated           // its lifetime is ending
+	tentative            // duplicate address detection has yet to finish
+	duplicated           // that has found it on another machine
+)
+
+// An ifaceAddr is an address, with the index of its interface.
+type ifaceAddr struct {
+	index int
+	ip    netip.Addr
 }
 
 // choose implements the preferences of [Here]. sources are the source addresses of the
@@ -56,14 +74,16 @@ func choose(addrs []localAddr, sources []netip.Addr) netip.Addr {
 	return best
 }
 
-// localAddrs returns the addresses of all interfaces that can be read.
+// localAddrs returns the addresses of all interfaces that can be read, in the order of the operating system.
 func localAddrs() (addrs []localAddr) {
 	interfaces, _ := net.Interfaces()
+	states := addrStates()
 	for _, i := range interfaces {
 		list, _ := i.Addrs()
 		for _, a := range list {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				addrs = append(addrs, localAddr{ip: prefix.Addr().Unmap(), bits: prefix.Bits(), name: i.Name, flags: i.Flags})
+				ip := prefix.Addr().Unmap()
+				addrs = append(addrs, localAddr{ip: ip, bits: prefix.Bits(), name: i.Name, flags: i.Flags, state: states[ifaceAddr{i.Index, ip}]})
 			}
 		}
 	}

@@ -66,46 +66,89 @@ func (s Subnet) String() string {
 	return net.JoinHostPort(s.Prefix.String(), s.Port)
 }
 
-// Local returns this machine's address in the subnet. If it has none, the error lists its addresses.
+// Local returns this machine's best addresses in the subnet, in ascending order. There are several if the
+// choice is ambiguous. If it has none, the error lists its addresses.
 //
-// Only interfaces that are up count. The lowest of several addresses wins, so the result depends
-// neither on the order of the interfaces nor on the routes. These come after all others, in this
-// order: an IPv4 address with a /32 mask, a link-local address, and one of the loopback interface.
-func (s Subnet) Local() (netip.Addr, error) { return chooseIn(s.Prefix, localAddrs()) }
+// Only interfaces that are up count. The result depends neither on their order nor on the routes.
+func (s Subnet) Local() ([]netip.Addr, error) { return chooseIn(s.Prefix, localAddrs()) }
 
 // chooseIn implements [Subnet.Local].
-func chooseIn(prefix netip.Prefix, addrs []localAddr) (netip.Addr, error) {
-	var matches []localAddr
-	for _, a := range addrs {
-		if a.flags&net.FlagUp != 0 && prefix.Contains(a.ip) {
-			matches = append(matches, a)
+func chooseIn(prefix netip.Prefix, addrs []localAddr) (best []netip.Addr, _ error) {
+	matches := matching(prefix, addrs)
+	if len(matches) == 0 {
+		return nil, fmt.Errorf("no local address is in the subnet %s; this machine has %s", prefix, describe(addrs))
+	}
+
+	top := slices.MinFunc(matches, func(a, b localAddr) int { return cmp.Compare(a.rank(), b.rank()) }).rank()
+	for _, a := range matches {
+		switch {
+		case a.rank() != top:
+		case a.ip.IsLinkLocalUnicast():
+			best = append(best, a.ip.WithZone(a.name)) // an IPv6 address cannot be dialed without it
+		default:
+			best = append(best, a.ip)
 		}
 	}
-	if len(matches) == 0 {
-		return netip.Addr{}, fmt.Errorf("no local address is in the subnet %s; this machine has %s", prefix, describe(addrs))
-	}
-
-	best := slices.MinFunc(matches, func(a, b localAddr) int {
-		return cmp.Or(cmp.Compare(a.rank(), b.rank()), a.ip.Compare(b.ip), strings.Compare(a.name, b.name))
-	})
-	if best.ip.IsLinkLocalUnicast() {
-		return best.ip.WithZone(best.name), nil // an IPv6 address cannot be dialed without it
-	}
-	return best.ip, nil
+	slices.SortFunc(best, netip.Addr.Compare)
+	return slices.Compact(best), nil
 }
 
-// rank is lower for an address that is likelier to lead other nodes to this machine alone. A load
-// balancer or a failover daemon adds its shared address with a /32 mask, or to the loopback interface.
-func (a localAddr) rank() int {
-	switch {
-	case a.flags&net.FlagLoopback != 0:
-		return 3
-	case a.ip.IsLinkLocalUnicast():
-		return 2
-	case a.ip.Is4() && a.bits == 32:
-		return 1
+// matching returns the addresses in prefix whose interfaces are up. It marks an IPv4 address as secondary
+// if it follows a primary one on its interface, because only Linux reports that, and only for equal masks.
+func matching(prefix netip.Prefix, addrs []localAddr) (matches []localAddr) {
+	hasPrimary := make(map[string]bool) // by interface
+	for _, a := range addrs {
+		if a.flags&net.FlagUp == 0 || !prefix.Contains(a.ip) {
+			continue
+		}
+		if a.ip.Is4() && a.rank() == rankPrimary {
+			if hasPrimary[a.name] {
+				a.state = secondary
+			}
+			hasPrimary[a.name] = true
+		}
+		matches = append(matches, a)
 	}
-	return 0
+	return matches
+}
+
+// A rank is lower for an address that is likelier to lead other nodes to this machine alone, and to last.
+type rank int
+
+const (
+	rankPrimary    rank = iota
+	rankSecondary       // a failover daemon may move it to another machine
+	rankHostMask        // a load balancer or a failover daemon adds its shared address with a /32 mask
+	rankDeprecated      // it works until its lifetime ends
+	rankTentative       // it will probably work in a second
+	rankLinkLocal
+	rankOnLoopback // a load balancer adds its shared address there
+	rankUnusable   // it has no carrier, like a bridge without ports, or another machine has it
+	rankLoopback   // it can never work, whereas a carrier may come
+)
+
+// rank returns the worst rank that applies to a.
+func (a localAddr) rank() rank {
+	onLoopback := a.flags&net.FlagLoopback != 0
+	switch {
+	case a.ip.IsLoopback():
+		return rankLoopback
+	case a.state == duplicated, a.flags&net.FlagRunning == 0 && !onLoopback:
+		return rankUnusable
+	case onLoopback:
+		return rankOnLoopback
+	case a.ip.IsLinkLocalUnicast():
+		return rankLinkLocal
+	case a.state == tentative:
+		return rankTentative
+	case a.state == deprecated:
+		return rankDeprecated
+	case a.ip.Is4() && a.bits == 32:
+		return rankHostMask
+	case a.state == secondary:
+		return rankSecondary
+	}
+	return rankPrimary
 }
 
 // describe lists addresses for an error. Each has a form that is valid as a subnet.

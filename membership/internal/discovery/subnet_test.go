@@ -1,9 +1,11 @@
 package discovery
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -95,20 +97,27 @@ func TestChooseInSubnet(t *testing.T) {
 		p := netip.MustParsePrefix(addr)
 		return localAddr{ip: p.Addr(), bits: p.Bits(), name: name, flags: flags}
 	}
+	in := func(state addrState, a localAddr) localAddr {
+		a.state = state
+		return a
+	}
+	const running = net.FlagUp | net.FlagRunning
 	var (
+		idle      = on("br0", "10.0.9.1/24", net.FlagUp)
+		failover  = on("eth0", "10.0.9.5/24", running)
 		lo        = on("lo", "127.0.0.1/8", net.FlagUp|net.FlagLoopback)
 		balanced  = on("lo", "10.0.9.2/24", net.FlagUp|net.FlagLoopback)
-		floating  = on("eth0", "10.0.9.3/32", net.FlagUp)
+		floating  = on("eth0", "10.0.9.3/32", running)
 		down      = on("eth3", "10.0.9.4/24", 0)
-		overlay   = on("eth0", "10.0.9.9/24", net.FlagUp)
-		second    = on("eth2", "10.0.9.10/24", net.FlagUp|net.FlagRunning)
-		bridge    = on("eth1", "172.18.0.3/16", net.FlagUp)
-		v6        = on("eth0", "fdaa::7/128", net.FlagUp)
-		secondV6  = on("eth0", "fdaa::1:7/64", net.FlagUp)
-		linkLocal = on("eth0", "fe80::7/64", net.FlagUp)
-		sameLocal = on("eth1", "fe80::7/64", net.FlagUp)
-		autoIP    = on("eth1", "169.254.0.7/16", net.FlagUp)
-		pod       = on("eth0", "192.168.0.7/32", net.FlagUp)
+		overlay   = on("eth0", "10.0.9.9/24", running)
+		second    = on("eth2", "10.0.9.10/24", running)
+		bridge    = on("eth1", "172.18.0.3/16", running)
+		v6        = on("eth0", "fdaa::7/128", running)
+		secondV6  = on("eth0", "fdaa::1:7/64", running)
+		linkLocal = on("eth0", "fe80::7/64", running)
+		sameLocal = on("eth1", "fe80::7/64", running)
+		autoIP    = on("eth1", "169.254.0.7/16", running)
+		pod       = on("eth0", "192.168.0.7/32", running)
 	)
 	for _, tt := range []struct {
 		name, subnet string
@@ -117,21 +126,29 @@ func TestChooseInSubnet(t *testing.T) {
 	}{
 		{"one match", "10.0.9.0/24", []localAddr{lo, bridge, overlay, v6}, "10.0.9.9"},
 		{"wider than the network", "172.16.0.0/12", []localAddr{lo, bridge, overlay}, "172.18.0.3"},
-		{"lowest by number", "10.0.9.0/24", []localAddr{second, overlay}, "10.0.9.9"},
+		{"a tie, sorted by number", "10.0.9.0/24", []localAddr{second, overlay}, "10.0.9.9 10.0.9.10"},
 		{"a narrower subnet", "10.0.9.10/31", []localAddr{second, overlay}, "10.0.9.10"},
 		{"shared addresses come later", "10.0.9.0/24", []localAddr{balanced, floating, down, second}, "10.0.9.10"},
 		{"only a /32", "0.0.0.0/0", []localAddr{lo, autoIP, pod}, "192.168.0.7"},
 		{"link-local before loopback", "0.0.0.0/0", []localAddr{lo, autoIP}, "169.254.0.7"},
 		{"loopback", "127.0.0.0/8", []localAddr{lo, overlay}, "127.0.0.1"},
-		{"IPv6", "::/0", []localAddr{overlay, linkLocal, secondV6, v6}, "fdaa::7"},
-		{"link-local has its zone", "fe80::/10", []localAddr{v6, sameLocal, linkLocal}, "fe80::7%eth0"},
+		{"IPv6", "::/0", []localAddr{overlay, linkLocal, secondV6, v6}, "fdaa::7 fdaa::1:7"},
+		{"link-local has its zone", "fe80::/10", []localAddr{v6, sameLocal, linkLocal}, "fe80::7%eth0 fe80::7%eth1"},
+		{"an idle bridge", "10.0.9.0/24", []localAddr{idle, balanced}, "10.0.9.2"},
+		{"no carrier yet", "0.0.0.0/0", []localAddr{lo, idle}, "10.0.9.1"},
+		{"a failover address", "10.0.9.0/24", []localAddr{overlay, failover}, "10.0.9.9"},
+		{"only the failover address matches", "10.0.9.4/30", []localAddr{overlay, failover}, "10.0.9.5"},
+		{"temporary", "fdaa::/16", []localAddr{in(secondary, v6), secondV6}, "fdaa::1:7"},
+		{"deprecated", "fdaa::/16", []localAddr{in(deprecated, v6), in(secondary, secondV6)}, "fdaa::1:7"},
+		{"tentative", "fdaa::/16", []localAddr{in(tentative, v6), in(deprecated, secondV6)}, "fdaa::1:7"},
+		{"a duplicate", "fdaa::/16", []localAddr{in(duplicated, v6), in(tentative, secondV6)}, "fdaa::1:7"},
 		{"no match", "10.0.9.0/24", []localAddr{lo, down, v6}, "no local address is in the subnet 10.0.9.0/24; " +
 			"this machine has 127.0.0.1/8 (lo), 10.0.9.4/24 (eth3, down), fdaa::7/128 (eth0)"},
 		{"no interfaces", "::/0", nil, "no local address is in the subnet ::/0; this machine has none"},
 	} {
 		prefix := netip.MustParsePrefix(tt.subnet)
-		ip, err := chooseIn(prefix, tt.addrs)
-		got := ip.String()
+		best, err := chooseIn(prefix, tt.addrs)
+		got := strings.Trim(fmt.Sprint(best), "[]")
 		if err != nil {
 			got = err.Error()
 		}
@@ -139,9 +156,9 @@ func TestChooseInSubnet(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 		}
 
-		slices.Reverse(tt.addrs)
-		if reversed, _ := chooseIn(prefix, tt.addrs); reversed != ip {
-			t.Errorf("%s: got %s, and %s in the reverse order", tt.name, ip, reversed)
+		slices.SortStableFunc(tt.addrs, func(a, b localAddr) int { return strings.Compare(b.name, a.name) })
+		if sorted, _ := chooseIn(prefix, tt.addrs); !slices.Equal(sorted, best) {
+			t.Errorf("%s: got %s, and %s with the interfaces in another order", tt.name, best, sorted)
 		}
 	}
 }
