@@ -104,6 +104,7 @@ func (m *Machine) nextQueued() (Attempt, bool) {
 
 // Finish records the outcome of an attempt.
 func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
+	wasOnlyNode := m.isOnlyNode(now)
 	m.release(a)
 	if m.reached && m.inFirstSearch(now) {
 		m.tried[a.Addr] = true
@@ -122,7 +123,11 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 
 	// Samples overlap, and one that a balancer has sent to a dead backend ends long after the later ones.
 	if a.number > a.at.ended {
-		a.at.ended, a.at.self = a.number, o.Self
+		a.at.ended = a.number
+
+		// A failed dial reveals no other node, so one that has found only itself stays ready.
+		keepsSelf := o.Node == "" && a.at.self && wasOnlyNode
+		a.at.self = o.Self || keepsSelf
 	}
 
 	alias := o.Self && a.Addr != m.cfg.Addr

@@ -29,7 +29,7 @@ type address struct {
 	listed  bool            // the seed's latest lookup has returned it
 	dialed  uint64          // the number of the last attempt that has started
 	ended   uint64          // the greatest number of an attempt that has ended
-	self    bool            // that attempt has led to this node
+	self    bool            // that attempt has led to this node, or has failed after an earlier one had
 	contact replica.Contact // the last member that it has led to
 }
 

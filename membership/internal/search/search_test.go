@@ -195,3 +195,18 @@ func TestReferralIsFollowedFirstAndOnce(t *testing.T) {
 		t.Errorf("dialed %v, want %v", d.dialed, want)
 	}
 }
+
+func TestOnlyAnotherNodeMakesALoneNodeUnready(t *testing.T) {
+	rejects := reply{search.Outcome{Node: "other", Err: effect.ErrOtherRing}, tick}
+	d := newDriver(true, itself)
+	d.lookUp("lb")
+	d.pass(10 * time.Second)
+	for _, r := range []reply{refused, silent, itself, refused, rejects} {
+		d.replies = []reply{r}
+		d.lookUp("lb")
+		d.pass(10 * time.Second)
+		if got, want := d.Joining(d.now, true, 1), r.Node != ""; got != want {
+			t.Errorf("after %q, Joining = %t, want %t", r.Err, got, want)
+		}
+	}
+}
