@@ -141,7 +141,7 @@ func TestDrainAndUndo(t *testing.T) {
 		addToCounters(t, hosts[0], 1, 2)
 		script(t, nodes[2], cli.ExitOK, "plan remove a", "a counter 200 refused without --discard: no other host")
 		script(t, nodes[2], cli.ExitOK, "plan update a 6 -o ndjson", `"entities":[{"node":"a","kind":"counter","states":200}]`)
-		script(t, nodes[0], cli.ExitOK, "drain b --undo\ndrain c", "b hosts entities again", "c hosts no entities")
+		script(t, nodes[0], cli.ExitOK, "drain b --undo\ndrain c", "b hosts entities again", "c hosts no entities", "c joins no pool until")
 		script(t, nodes[0], cli.ExitNotFound, "drain d", "no member")
 		addToCounters(t, hosts[1], 1, 3)
 		script(t, nodes[0], cli.ExitOK, "plan remove b", "drained first")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -59,4 +60,31 @@ func TestStateAllocatesNothingForHealthyServers(t *testing.T) {
 			w.Errorf("State allocates %d bytes on a node with %d servers", got, servers)
 		}
 	})
+}
+
+func TestDrainAndResumeCoverPoolsThatAreRegisteredLater(t *testing.T) {
+	for _, out := range []bool{false, true} {
+		bubble(t, clustertest.Config{Node: noDisk}, 2, func(w *world) {
+			n1 := w.Node("n1")
+			servesOnceRegistered := func(pool string) bool {
+				w.ok("register", n1.Pool(pool).Register(w.Context()))
+				w.WaitAgree()
+				defer n1.Pool(pool).Drain(w.Context())
+				return w.Node("n2").Pool(pool).Ring().Has("n1")
+			}
+
+			if out {
+				w.leave("n1")
+			}
+			w.ok("drain", operatorOf(n1).Drain(w.Context()))
+			w.meet("n1", "n2")
+			if servesOnceRegistered("first") {
+				w.Errorf("n1 has entered a pool after a drain; it was out: %t", out)
+			}
+			w.ok("resume", operatorOf(n1).Resume(w.Context()))
+			if !servesOnceRegistered("second") {
+				w.Error("n1 has not entered a pool after the drain was undone")
+			}
+		})
+	}
 }
