@@ -52,14 +52,17 @@ func TestHealthyRolloutLogsNoWarning(t *testing.T) {
 func TestEachEventIsLoggedOnce(t *testing.T) {
 	var own, separate lockedText
 	debug := &slog.HandlerOptions{Level: slog.LevelDebug}
+	ownHandler := slog.NewTextHandler(&own, debug)
 	config := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n1" {
-			c.Logger = slog.New(slog.NewTextHandler(&own, debug))
+			c.Logger = slog.New(ownHandler)
 		}
 	}}
 	bubble(t, config, 3, func(w *world) {
 		n1 := w.Node("n1")
 		go service.LogEvents(w.Context(), n1, slog.New(slog.NewTextHandler(&separate, debug)))
+		go service.LogEvents(w.Context(), n1, n1.Logger())
+		go service.LogEvents(w.Context(), n1, slog.New(ownHandler))
 		w.Partition("n1")
 		elapse(time.Minute)
 		for i, id := range []string{"n1", "n2"} {
