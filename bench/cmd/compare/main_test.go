@@ -179,6 +179,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"membership: join, 8 nodes: all at once: ours/memberlist <= 0.25x, slowest/median <= 2x; one: ours <= 30 ms; leave: ours <= 30 ms\n",
 		"membership.idle: idle, 128 nodes: CPU: ours/memberlist <= 0.75x; garbage: ours/memberlist <= 0.01x; payload: ours/memberlist <= 1.4x; memory: ours/memberlist <= 1x\n",
 		"membership: failure detection: process killed: slowest <= 250 ms, memberlist/ours >= 40x; unresponsive node: ours/memberlist <= 0.6x\n",
+		"membership: first calls to 8 members: median: ours <= 10 ms\n",
 		"membership: broadcasts: median: ours <= 50 ms; of 100 that reach all: ours = 100\n",
 		"membership: packet loss: false positives at 25 %: ours <= 0; payload: ours/memberlist <= 0.9x; broadcasts of 100 that reach all at 30 %: ours = 100\n",
 		"membership: stalls: false positives: ours/memberlist <= 0.1x; at healthy nodes: ours <= 0\n",

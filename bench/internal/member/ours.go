@@ -10,6 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// ListenAddr is the address on which this project's nodes listen.
+const ListenAddr = "127.0.0.1:0"
+
 // ours returns this project's implementation, with default settings and no data directory.
 func ours() System {
 	return System{
@@ -26,7 +29,7 @@ type luckNode struct {
 func startOurs(c Config) (Node, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m, err := membership.Start(context.Background(), membership.Config{
-		ID: Name(c.Index), Addr: "127.0.0.1:0", Cookie: c.Secret, Network: c.Host,
+		ID: Name(c.Index), Addr: ListenAddr, Cookie: c.Secret, Network: c.Host,
 	})
 	if err != nil {
 		cancel()
