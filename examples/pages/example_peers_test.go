@@ -88,3 +88,81 @@ func TestPeerTableFollowsTheCluster(t *testing.T) {
 		wantPeers("the node's own departure", "")
 	})
 }
+
+// notifyPeers calls the functions of a memberlist.EventDelegate, until ctx ends or the node closes.
+func notifyPeers(ctx context.Context, node *membership.Cluster, join, leave func(membership.Member), update func(old, now membership.Member)) {
+	var known map[string]membership.Member
+	followPeers(ctx, node, func(peers map[string]membership.Member) {
+		for id, old := range known {
+			if _, live := peers[id]; !live {
+				leave(old)
+			}
+		}
+		for id, now := range peers {
+			switch old, wasLive := known[id]; {
+			case !wasLive:
+				join(now)
+			case old.Addr != now.Addr || !maps.Equal(old.Meta, now.Meta):
+				update(old, now)
+			}
+		}
+		known = peers
+	})
+}
+
+func TestCallbacksHaveTheOldMetadata(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.New(t, 2)
+		calls := make(chan string, 10)
+		go notifyPeers(context.Background(), c.Node("n1"),
+			func(m membership.Member) { calls <- "join " + m.ID },
+			func(m membership.Member) { calls <- "leave " + m.Meta["role"] },
+			func(old, now membership.Member) { calls <- old.Meta["role"] + ">" + now.Meta["role"] })
+
+		for _, role := range []string{"cache", "queue"} {
+			time.Sleep(5 * time.Second)
+			if err := c.Node("n2").SetMeta(t.Context(), map[string]string{"role": role}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		c.Kill("n2")
+
+		for _, want := range []string{"join n2", ">cache", "cache>queue", "leave queue"} {
+			if got := <-calls; got != want {
+				t.Fatalf("got the call %q, want %q", got, want)
+			}
+		}
+	})
+}
+
+// startMeta returns the Config.Meta that oldest needs. Its values sort by time.
+func startMeta() map[string]string {
+	return map[string]string{"started": time.Now().UTC().Format("2006-01-02T15:04:05.000Z")}
+}
+
+// oldest returns the ID of the live member that started first. Call WaitConverged before it.
+func oldest(node *membership.Cluster) (id string) {
+	var first string
+	for _, m := range node.Members() { // sorted by ID, which breaks ties
+		live := m.Status == membership.StatusAlive || m.Status == membership.StatusSuspect
+		if live && (id == "" || m.Meta["started"] < first) {
+			id, first = m.ID, m.Meta["started"]
+		}
+	}
+	return id
+}
+
+func TestRestartedMemberIsNoLongerTheOldest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Config{Node: func(c *membership.Config) { c.Meta = startMeta() }}.New(t, 3)
+		if got := oldest(c.Node("n3")); got != "n1" {
+			t.Errorf("the oldest member is %q, want n1", got)
+		}
+		c.Restart("n1")
+		c.WaitAgree()
+		if got := oldest(c.Node("n1")); got != "n2" {
+			t.Errorf("after a restart of n1, the oldest member is %q, want n2", got)
+		}
+	})
+}
