@@ -76,8 +76,9 @@ func TestCallKeyDoesNotFailOverToANodeThatClosesMeanwhile(t *testing.T) {
 	})
 }
 
-// n1 learns that n2 has left while it waits for the acknowledgment of its own leave.
-func TestCallKeyFailsOnAnEmptyRing(t *testing.T) {
+// n1 learns that n2 has left while it waits for the acknowledgment of its own leave. No member remains, so
+// the leave ends, and n1 never routes by an empty ring.
+func TestCallKeyFailsOnceTheLastMembersHaveLeft(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		n1, n2 := w.Node("n1"), w.Node("n2")
 		w.Network().CutOneWay("n1", "n2")
@@ -85,8 +86,8 @@ func TestCallKeyFailsOnAnEmptyRing(t *testing.T) {
 		elapse(time.Millisecond)
 		go n2.Leave(w.Context())
 		elapse(100 * time.Millisecond)
-		if err := callKey(n1); !errors.Is(err, membership.ErrTooFewMembers) {
-			w.Errorf("with the ring %q, got %v, want ErrTooFewMembers", ids(n1), err)
+		if err := callKey(n1); !errors.Is(err, membership.ErrOut) {
+			w.Errorf("with the ring %q, got %v, want ErrOut", ids(n1), err)
 		}
 	})
 }

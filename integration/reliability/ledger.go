@@ -81,6 +81,8 @@ A new range of seeds can fail for these reasons, even where its row shows no vio
 
 - **An operator's change to the ring can fail, be lost or be undone during a fork**, in which two sides of a partition have evicted each other.
   The cluster still converges. About one seed of membership-forks in 9,000 meets this limit (2 of 17,999), so about one range of 3,000 in four fails.
+- **A node that changes sides in a fork can remain a cluster of its own**, if the member through which it joins is evicted at that moment.
+  A meeting repairs that. Of 78,322 seeds of the simulator, one of membership-seeds met this limit.
 - **A node that has left can be forgotten early**, after a partition that outlasts ` + "`ForgetAfter`" + `. No key moves, and the ring ends with the
   right members. Of 191,337 seeds of the simulator, one of membership-database met this limit.
 - **A call among separated replicas can time out** without any fault, while [another replica runs jobs of its key](docs/reference/networks.md#without-a-network).

@@ -19,6 +19,8 @@ type leaving struct {
 	rec    *liveness.Rec
 	acks   []string // the members that have acknowledged it
 	ahead  []string // the members whose epoch the node cannot enter
+	closed []string // the members whose hosts have refused the last dial since it began
+	lonely bool     // all other members were down or stopped when it began
 	need   int
 	again  time.Time
 	until  time.Time
@@ -41,12 +43,33 @@ func (l *leaving) noteAhead(id string) {
 	}
 }
 
+// noteRefusal records whether the host of a node has refused the last dial. l may be nil.
+func (l *leaving) noteRefusal(id string, refused bool) {
+	if l == nil {
+		return
+	}
+	l.closed = slices.DeleteFunc(l.closed, func(other string) bool { return other == id })
+	if refused {
+		l.closed = append(l.closed, id)
+	}
+}
+
+// isLeaving reports whether the node must not enter or change a ring, because it is leaving or has retired.
+func (n *Node) isLeaving() bool { return n.leave != nil || n.retired }
+
+// Retire keeps a node that is out from entering a ring again, even on request, because its process is about
+// to end. It still answers every message.
+func (n *Node) Retire(out *effect.Output) {
+	n.retired, n.staysOut = true, true
+	n.meetings.Abandon(effect.ErrLeaving, out)
+}
+
 // Leave removes this node from the ring, and makes it standalone.
 //
 // It completes when a majority of the members, and at least two, have acknowledged the leave,
 // so that the announcement survives failures among them; or when all that are not down have.
-// In a sparse mesh the linked members suffice. After Cancel or a timeout the node is out too,
-// and Done.Acks has the number of acknowledgments.
+// In a sparse mesh the linked members suffice. It also completes once no member is left to answer.
+// After Cancel or a timeout the node is out too, and Done.Acks has the number of acknowledgments.
 func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 	t := n.tickets.Next()
 	switch {
@@ -72,7 +95,7 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 		return t
 	}
 	others := n.replica.Size - 1
-	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2))}
+	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2)), lonely: n.absent.Len() == others}
 	if n.mesh.Sparse() {
 		n.leave.need = min(n.leave.need, max(n.mesh.Links(), 1))
 	}
@@ -120,23 +143,53 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 			n.mesh.Send(p.ID, m, out)
 		}
 	}
-	if n.leaveAcked() || timer.Due(l.until, now) {
+	if n.leaveAcked() || n.noneCanAck() || timer.Due(l.until, now) {
 		n.finishLeave(now, nil, out)
 	}
 }
 
-// leaveAcked reports whether enough members have acknowledged the leave. If there are other
-// members it requires at least one, even if all appear to be down.
+// checkLeave completes a leave that has nothing more to wait for.
+func (n *Node) checkLeave(now time.Time, out *effect.Output) {
+	if n.leave != nil && n.leave.own != nil && (n.leaveAcked() || n.noneCanAck()) {
+		n.finishLeave(now, nil, out)
+	}
+}
+
+// leaveAcked reports whether enough members have acknowledged the leave. It requires at least one,
+// even if all appear to be down.
 func (n *Node) leaveAcked() bool {
+	l := n.leave
+	listedAsLive := func(id string) bool { return n.replica.Present(id) && !n.absent.Has(id) }
+
+	// A member that leaves at the same time may have closed before it was linked to this node.
 	alive := n.replica.Size - n.absent.Len()
+	for _, id := range l.closed {
+		if listedAsLive(id) {
+			alive--
+		}
+	}
+
 	acks := 0
-	for _, id := range n.leave.acks {
+	for _, id := range l.acks {
 		// A member that has since left or stopped may not have told those that remain.
-		if alive == 0 || n.replica.Present(id) && !n.absent.Has(id) {
+		if alive == 0 || listedAsLive(id) && !slices.Contains(l.closed, id) {
 			acks++
 		}
 	}
-	return acks >= min(n.leave.need, max(alive, 1))
+	return acks >= min(l.need, max(alive, 1))
+}
+
+// noneCanAck reports whether all other members have left, stopped or closed. If none was running when the leave
+// began, it waits for them nevertheless: one may be restarting, and would otherwise list the node permanently.
+func (n *Node) noneCanAck() bool {
+	for e := range n.replica.Members() {
+		r, seen := n.replica.Record(e.Key())
+		ended := seen && r.Status == liveness.Left || slices.Contains(n.leave.closed, e.Key())
+		if !ended || n.leave.lonely {
+			return false
+		}
+	}
+	return true
 }
 
 func (n *Node) confirmLeave(now time.Time, from string, t message.Ticket, out *effect.Output) {
@@ -145,9 +198,7 @@ func (n *Node) confirmLeave(now time.Time, from string, t message.Ticket, out *e
 		return
 	}
 	l.acks = append(l.acks, from)
-	if n.leaveAcked() {
-		n.finishLeave(now, nil, out)
-	}
+	n.checkLeave(now, out)
 }
 
 // finishLeave completes a leave and makes the node standalone. It reports [effect.ErrNoAnswer] if

@@ -34,6 +34,7 @@ const (
 type deployment struct {
 	seeding    seeding
 	pairsUntil time.Time // until then, the virtual address connects the slots in pairs, as chance may do
+	spelling   uint64    // selects the spellings of the advertised addresses; 0 leaves them as they are
 
 	mu     sync.Mutex
 	dice   *rand.Rand
@@ -98,7 +99,7 @@ func (d *deployment) started(c *membership.Cluster) {
 func (d *deployment) configure(c *membership.Config) {
 	c.Network = deployedNetwork{c.Network, d, max(d.slotOf(c.ID), 0)}
 	if !c.Client {
-		c.Advertise = d.leases[d.slots[d.slotOf(c.ID)].lease].addr
+		c.Advertise = d.spell(d.slots[d.slotOf(c.ID)].lease)
 	}
 
 	c.Join, c.Discover = nil, nil
@@ -130,6 +131,7 @@ func (d *deployment) lookUp(context.Context) (addrs []string, _ error) {
 func (d *deployment) route(from int, addr string) (listener string, silent bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	addr = d.unspellLocked(addr)
 	var backends []string
 	for _, s := range d.slots {
 		if d.leases[s.lease].addr == addr {

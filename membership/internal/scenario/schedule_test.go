@@ -137,16 +137,22 @@ func pick[T any](dice *rand.Rand, list ...T) T { return list[dice.IntN(len(list)
 
 // deploy starts the members and the client. It reports whether they have formed one cluster.
 func (s *schedule) deploy(w *world) bool {
+	s.launch(w)
+	s.observe(s.AddClient("web"))
+	elapse(10 * time.Second)
+	return outsider(s.routing()) == nil || s.settle() // a later restart could join the rings by chance
+}
+
+// launch starts the members.
+func (s *schedule) launch(w *world) {
 	s.world = w
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
 	s.deployment = newDeployment(s.seeding, s.size, s.dice.Uint64())
 	s.deployment.pairsUntil = time.Now().Add(pick(s.deployment.dice, 0, time.Second, 30*time.Second))
+	s.deployment.spelling = s.deployment.dice.Uint64()
 	for _, slot := range s.deployment.slots {
 		s.Add(slot.id)
 	}
-	s.observe(s.AddClient("web"))
-	elapse(10 * time.Second)
-	return outsider(s.routing()) == nil || s.settle() // a later restart could join the rings by chance
 }
 
 func (s *schedule) play(w *world) {
@@ -156,7 +162,7 @@ func (s *schedule) play(w *world) {
 		return
 	}
 
-	first := []func(){s.checkRollout, s.checkBacklog}
+	first := []func(){s.checkFirstCalls, s.checkDuplicate, s.checkRollout, s.checkBacklog}
 	if s.dice.IntN(4) == 0 { // it erases the history, on which most schedules should build
 		first = append(first, s.checkReplacement)
 	}
