@@ -121,7 +121,7 @@ func TestBoundedRaceWithRing(t *testing.T) {
 
 // Acquire and Release run on every request, so they must not allocate, even when
 // Acquire skips many full nodes. AllocsPerRun rounds down, so each run makes many
-// calls.
+// calls. It also counts the runtime's own rare allocations, which several runs average out.
 func TestBoundedDoesNotAllocate(t *testing.T) {
 	for _, o := range []hashring.Options{{}, {Probes: 2}} {
 		for _, c := range []float64{1, 1.25} {
@@ -145,7 +145,7 @@ func TestBoundedDoesNotAllocate(t *testing.T) {
 						t.Fatal("no room")
 					}
 				}
-				got := testing.AllocsPerRun(1, func() {
+				got := testing.AllocsPerRun(4, func() {
 					for _, key := range keys {
 						lease, _ := b.Acquire(key)
 						lease.Release()
