@@ -69,6 +69,7 @@ func runSchedules(t *testing.T, unit string, count uint64, play func(*schedule, 
 type schedule struct {
 	*world
 	*audience
+	seed uint64
 	dice *rand.Rand
 	did  []string
 
@@ -92,7 +93,7 @@ type monitor struct {
 }
 
 func newSchedule(t *testing.T, seed uint64) *schedule {
-	s := &schedule{audience: newAudience(t), dice: rand.New(rand.NewPCG(seed, 0))}
+	s := &schedule{audience: newAudience(t), seed: seed, dice: rand.New(rand.NewPCG(seed, 0))}
 	s.seeding = []seeding{seedList, soleSeed, laggingName, virtualSeed}[seed%4]
 	s.size = 5
 	if seed%5 == 0 {
@@ -166,7 +167,11 @@ func (s *schedule) play(w *world) {
 	if s.dice.IntN(4) == 0 { // it erases the history, on which most schedules should build
 		first = append(first, s.checkReplacement)
 	}
-	for _, checks := range [][]func(){first, {s.checkMove, s.checkBursts, s.checkWorkload}} {
+	last := []func(){s.checkMove, s.checkBursts, s.checkWorkload, s.checkProgram}
+	if s.seed%3 == 0 {
+		last = append(last, s.checkOverload)
+	}
+	for _, checks := range [][]func(){first, last} {
 		for range 7 {
 			s.step()
 			s.traffic()

@@ -40,7 +40,7 @@ func (s *schedule) checkWorkload() {
 	if len(s.routing()) == 0 || s.t.Failed() {
 		return
 	}
-	staff := &staff{schedule: s, workload: drawWorkload(s.dice), store: storetest.NewMemory()}
+	staff := &staff{schedule: s, workload: drawWorkload(s.dice), store: storetest.NewMemory(), prefix: "w"}
 	defer staff.close()
 	s.note("workload %+v", staff.workload)
 	s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond, Buffer: staff.buffer})

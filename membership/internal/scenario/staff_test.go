@@ -24,6 +24,9 @@ type staff struct {
 	jobs  jobLedger
 	store *storetest.Memory
 	all   []*process
+
+	prefix string                // of the processes' IDs
+	adjust func(*service.Config) // changes the program of service.Run; may be nil
 }
 
 // A process runs the program of a workload.
@@ -38,7 +41,7 @@ type initFunc = func(context.Context, *genserver.Server) error
 
 // hire starts a process, and returns when it has registered in both pools.
 func (s *staff) hire() *process {
-	p := &process{id: fmt.Sprint("w", len(s.all)+1)}
+	p := &process{id: fmt.Sprint(s.prefix, len(s.all)+1)}
 	s.all = append(s.all, p)
 	config := membership.Config{
 		ID: p.id, Addr: p.id + ":7022", Cookie: s.at(0).config.Cookie, MeshLimit: s.at(0).config.MeshLimit, Eviction: s.eviction,
@@ -82,6 +85,9 @@ func (s *staff) runService(p *process, node membership.Config, servers map[strin
 	}
 	if s.entities {
 		config.Kinds = []service.Kind{service.Host(tallies(s.store))}
+	}
+	if s.adjust != nil {
+		s.adjust(&config)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
