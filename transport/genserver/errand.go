@@ -48,8 +48,11 @@ func (r *request) errand() *errand {
 	return r.more.errand
 }
 
-// An errandWindow selects the errands for which a drain waits, by the time when they began.
-type errandWindow struct{ from, to time.Time }
+// An errandWindow selects the errands for which a drain waits.
+type errandWindow struct {
+	begunBy time.Time
+	maxAge  time.Duration
+}
 
 // includes reports whether a drain waits for the work of e, which is nil for that of a request. A nil window
 // includes everything.
@@ -58,5 +61,5 @@ func (w *errandWindow) includes(e *errand) bool {
 		return true
 	}
 	isLoop := e.hops > errandHopsMax
-	return !isLoop && e.began.After(w.from) && !e.began.After(w.to)
+	return !isLoop && !e.began.After(w.begunBy) && time.Since(e.began) < w.maxAge
 }
