@@ -11,7 +11,7 @@ spec:
       # Otherwise a service named clusterluck sets CLUSTERLUCK_PORT, which is a setting.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The shutdown delay (5 s), the HTTP requests (10 s), the drain (60 s) and the departure (5 s).
+      # docs/reference/shutdown.md has the waits and their sums.
       # A shutdown normally takes about 6 s. The last pod waits for its replacement, which can
       # need 45 s to find it through the DNS cache.
       terminationGracePeriodSeconds: 90
