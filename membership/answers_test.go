@@ -146,7 +146,7 @@ func withSubject(t *testing.T, test func(*world, subject)) {
 			return membership.Config{ID: id, Addr: host + ":7022", Cookie: cookie, Network: w.Network().Host(host)}
 		}
 		attach := func(_ *transport.Kernel, steps prestart.Shutdown) { s.steps = steps }
-		s.Cluster = w.startExtra(prestart.NewContext(context.Background(), attach), s.config("subject", "subject"))
+		s.Cluster = w.startExtra(prestart.NewContext(context.Background(), 0, attach), s.config("subject", "subject"))
 		w.ok("meet", s.Meet(w.Context(), "n1:7022"))
 		elapse(5 * time.Second)
 		test(w, s)

@@ -114,7 +114,7 @@ func (c *Cluster) Servers() []Server {
 			continue
 		}
 		if s, ok := genserver.StatsOf(c.kernel, name); ok {
-			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Unhandled, s.Crashes})
+			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Shed + s.Unhandled, s.Crashes})
 		}
 	}
 	slices.SortFunc(servers, func(a, b Server) int { return strings.Compare(a.Name, b.Name) })

@@ -8,6 +8,8 @@ var (
 	mPoolDrained = gauge("pool_drained", "1 if an operator's drain keeps this node out of a pool.", "pool")
 	mPoolFailing = gauge("pool_failing", "1 if a pool is empty, and a request of this node has failed for that reason within a minute.", "pool")
 	mServerDead  = gauge("server_dead", "1 if a GenServer has crashed permanently or is not running, and fails this node's share of a pool's requests.", "server")
+
+	mServerOverloaded = gauge("server_overloaded", "1 if a GenServer sheds load, its calls keep timing out, or it has more casts than a stop could finish.", "server")
 )
 
 // poolGauges holds the values of one label. Those of several pools are added up only under the label other.
@@ -52,13 +54,13 @@ func (c *collector) pools(put putter, members []membership.Member, health member
 	}
 }
 
-// deadServers reports the servers of [membership.PoolHealth.DeadServers].
-func (c *collector) deadServers(put putter, health membership.PoolHealth) {
-	dead := map[string]float64{other: 0}
-	for _, name := range health.DeadServers {
-		dead[c.serverLabels.admit(name, maxServers)] = 1
+// markServers reports a gauge that is 1 for the given servers.
+func (c *collector) markServers(put putter, m metric, names []string) {
+	values := map[string]float64{other: 0}
+	for _, name := range names {
+		values[c.serverLabels.admit(name, maxServers)] = 1
 	}
-	for label, value := range dead {
-		put(mServerDead, value, label)
+	for label, value := range values {
+		put(m, value, label)
 	}
 }

@@ -132,7 +132,7 @@ func TestCollectorBoundsPoolLabels(t *testing.T) {
 
 // A rollout, a scale-down with Leave and the retirement of the pool must raise no metric that an alert watches.
 func TestRoutineOperationsOnAPoolFireNoAlert(t *testing.T) {
-	watched := append(alertingCounters(t), "pool_failing", "server_dead")
+	watched := append(alertingCounters(t), "pool_failing", "server_dead", "server_overloaded")
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 3)
 		servers := make(map[string]*genserver.Server)
@@ -181,5 +181,48 @@ func TestRoutineOperationsOnAPoolFireNoAlert(t *testing.T) {
 		endLoad()
 		load.Wait()
 		retire("n1")
+	})
+}
+
+// The server has a bound of two functions, which take 100 ms each, and gets five times as many calls.
+func TestCollectorReportsAnOverloadedServer(t *testing.T) {
+	withCluster(t, func(t *testing.T, n1, n2 *membership.Cluster) {
+		s, err := genserver.Start(n1.Kernel(), "slow", func(_ context.Context, s *genserver.Server) error {
+			s.SetMaxAsync(2)
+			genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, _ int) (int, error) {
+				return genserver.Async(ctx, from, func(context.Context) (int, error) {
+					<-time.After(100 * time.Millisecond)
+					return 0, nil
+				})
+			})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Kill()
+
+		var calls sync.WaitGroup
+		for range 400 {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, _ = genserver.Call[int](ctx, n2.Kernel(), "slow@n1", "work", 0)
+			})
+			<-time.After(10 * time.Millisecond)
+		}
+		worker := observe.NewCollector(n1)
+		scrape(t, worker).check(t, samples{"server_overloaded{server=slow}": 1, "server_async_functions{server=slow}": 2})
+
+		calls.Wait()
+		<-time.After(time.Second)
+		stats := s.Stats()
+		if stats.Shed == 0 || stats.TimedOut == 0 {
+			t.Errorf("the statistics are %+v, want calls that were shed and that timed out", stats)
+		}
+		scrape(t, worker).check(t, samples{
+			"server_shed_total{server=slow}": float64(stats.Shed), "server_timed_out_total{server=slow}": float64(stats.TimedOut),
+			"server_lost_total{server=slow}": 0, "server_async_functions{server=slow}": 0,
+		})
 	})
 }

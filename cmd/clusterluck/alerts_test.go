@@ -66,6 +66,8 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"the only member of a pool restarts while requests wait", series{members: "1x20 0 1x38", empty: "0x60"}, "", ""},
 		{"a pool is retired", series{members: "3x20 2 1 0x37", empty: "0x60"}, "", ""},
 		{"a server stays dead", series{`clusterluck_server_dead{job="p",instance="a",server="s"}`: "1x60"}, "ServerDead", "p"},
+		{"a server stays overloaded", series{`clusterluck_server_overloaded{job="p",instance="a",server="s"}`: "_x20 1x39"}, "ServerOverloaded", "p"},
+		{"a server has a short peak", series{`clusterluck_server_overloaded{job="p",instance="a",server="s"}`: "_x20 1 stale"}, "", ""},
 		{"a server crashes", series{panics: "0x20 1x39"}, "ServerCrashed", "p"},
 		{"a new server crashes", series{panics: "_x20 1x39"}, "ServerCrashed", "p"},
 		{"a server loses a burst", series{server: "0x20 40x39"}, "MessagesLost", "p"},

@@ -47,6 +47,19 @@ func TestBrowserShowsPoolsAndTheirFaults(t *testing.T) {
 	b.quiet()
 }
 
+func TestBrowserShowsAnOverloadedServer(t *testing.T) {
+	nodes := formRing(t, "web", "a", "b")
+	serveSlowPool(t, nodes[1:]...)
+	b := open(t, browser(t), testenv.Must(trial.LivePage(t.Context(), nodes[0])), "light", 1366)
+
+	owner := overloadOwner(nodes[0])
+	b.until(fmt.Sprintf(problems+`.some(text => text.startsWith(%q))`, "Server thumbnails on "+owner+" is overloaded"), time.Minute)
+	b.until(fmt.Sprintf(`document.querySelector('h1').textContent.includes(%q)`, "The server thumbnails is overloaded on "+owner), time.Minute)
+	b.until(column("members", 2)+`.includes('alive, overloaded')`, time.Minute)
+	b.readable("overload")
+	b.quiet()
+}
+
 // The manual shows this cluster. scripts/pictures.sh takes the screenshot from here.
 func TestBrowserShowsHealthyPools(t *testing.T) {
 	// With the default name, the manual's picture would say "in ring ring".

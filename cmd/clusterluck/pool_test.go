@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -152,5 +154,72 @@ func TestRestartIsJudgedForEachPool(t *testing.T) {
 		_, _ = callPool(nodes[2], "mail", "bad")
 
 		script(t, nodes[2], cli.ExitDegraded, "check --restart "+dead, dead+" is the only member of pool images")
+	})
+}
+
+// serveSlowPool registers the nodes in the pool "thumbnails", whose server handles 20 requests per second.
+func serveSlowPool(t *testing.T, nodes ...*membership.Cluster) {
+	t.Helper()
+	for _, n := range nodes {
+		s, err := genserver.Start(n.Kernel(), "thumbnails", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "work", func(context.Context, genserver.From, string) (string, error) {
+				<-time.After(50 * time.Millisecond)
+				return n.ID(), nil
+			})
+			return nil
+		})
+		if err = errors.Join(err, n.Pool("thumbnails").Register(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(s.Kill)
+	}
+	<-time.After(time.Second) // for gossip
+}
+
+// overloadOwner sends 100 calls per second for one key to that pool, for four seconds. It returns the key's owner.
+func overloadOwner(from *membership.Cluster) string {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for range 400 {
+		calls.Go(func() { _, _ = callPool(from, "thumbnails", "hot") })
+		<-time.After(10 * time.Millisecond)
+	}
+	owner, _ := from.Pool("thumbnails").Ring().Owner("hot")
+	return owner
+}
+
+func TestCheckNamesAnOverloadedServer(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		serveSlowPool(t, nodes[:2]...)
+		owner := overloadOwner(nodes[2])
+		problem := "server thumbnails on " + owner + " is overloaded, and its calls are refused"
+		script(t, nodes[2], cli.ExitOK, "check\ncheck --restart "+owner, "overloaded: "+owner, problem, owner+" can restart now")
+		script(t, nodes[2], cli.ExitOK, "status", "overloaded: "+owner)
+
+		<-time.After(20 * time.Second)
+		if got := wantSays(t, cli.ExitOK, append(to(nodes[2]), "check")); strings.Contains(got, "overloaded") {
+			t.Errorf("after the overload, check prints:\n%s", got)
+		}
+	})
+}
+
+func TestCheckAdvisesADrainForABacklogOfCasts(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c")
+		serveSlowPool(t, nodes[:2]...)
+		for range 900 {
+			if err := genserver.Cast(t.Context(), nodes[2].Kernel(), "thumbnails@a", "work", "key"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-time.After(3 * time.Second)
+
+		script(t, nodes[2], cli.ExitOK, "check\ncheck --restart b", "server thumbnails on a is overloaded, and has more casts than a stop could finish")
+		script(t, nodes[2], cli.ExitDegraded, "check --restart a", "a stop of a would lose casts of server thumbnails: run clusterluck drain a")
+		script(t, nodes[2], cli.ExitOK, "drain a\ncheck --restart a", "a can restart now")
+		if stats, _ := genserver.StatsOf(nodes[0].Kernel(), "thumbnails"); stats.Waiting > 0 {
+			t.Errorf("%d casts remain after the drain", stats.Waiting)
+		}
 	})
 }

@@ -137,21 +137,47 @@ func (d *diagnosis) checkServers(reports []memberReport) {
 		}
 	}
 
-	add := func(problem, severity string, nodes map[string][]string, detail string) {
-		for _, name := range slices.Sorted(maps.Keys(nodes)) {
-			text := "Server " + safeLine(name) + " on " + list(nodes[name]) + detail
-			d.problems = append(d.problems, Problem{Type: problem, Severity: severity, Nodes: nodes[name], Text: text})
+	d.addServers("dead-server", critical, dead, " has crashed or is not running, so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
+	d.addServers("crashed-server", notice, crashed, " has crashed and was not restarted; it has no requests now, but restart the process before it gets some")
+	d.addServerSentence(dead, "not running")
+}
+
+// checkOverload reports the servers that are overloaded with calls or with casts.
+func (d *diagnosis) checkOverload(reports []memberReport) {
+	calls, casts, either := make(map[string][]string), make(map[string][]string), make(map[string][]string)
+	for _, r := range reports {
+		for _, name := range r.Pools.Overloaded {
+			calls[name] = append(calls[name], r.Node)
+			either[name] = append(either[name], r.Node)
+		}
+		for _, name := range r.Pools.Backlogged {
+			casts[name] = append(casts[name], r.Node)
+			either[name] = append(either[name], r.Node)
 		}
 	}
-	add("dead-server", critical, dead, " has crashed or is not running, so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
-	add("crashed-server", notice, crashed, " has crashed and was not restarted; it has no requests now, but restart the process before it gets some")
 
-	if len(dead) > 0 {
-		nodes := slices.Concat(slices.Collect(maps.Values(dead))...)
-		slices.Sort(nodes)
-		servers := namesPhrase("server", slices.Sorted(maps.Keys(dead)))
-		d.sentences = append(d.sentences, "The "+servers.does("is", "are")+" not running on "+d.subject(slices.Compact(nodes)).name+".")
+	d.addServers("overload", warning, calls, " is overloaded, and its calls are refused or time out: add members, reduce the load, or speed up the handler and what it waits for")
+	d.addServers("overload", warning, casts, " is overloaded, and has more casts than a stop could finish: add members, or slow down their producers")
+	d.addServerSentence(either, "overloaded")
+}
+
+// addServers adds a problem for each server in nodes, which lists the nodes on which it has that problem.
+func (d *diagnosis) addServers(problem, severity string, nodes map[string][]string, detail string) {
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		text := "Server " + safeLine(name) + " on " + list(nodes[name]) + detail
+		d.problems = append(d.problems, Problem{Type: problem, Severity: severity, Nodes: nodes[name], Text: text})
 	}
+}
+
+// addServerSentence adds a sentence about the servers in nodes to the headline, if there are any.
+func (d *diagnosis) addServerSentence(nodes map[string][]string, predicate string) {
+	if len(nodes) == 0 {
+		return
+	}
+	all := slices.Concat(slices.Collect(maps.Values(nodes))...)
+	slices.Sort(all)
+	servers := namesPhrase("server", slices.Sorted(maps.Keys(nodes)))
+	d.sentences = append(d.sentences, "The "+servers.does("is", "are")+" "+predicate+" on "+d.subject(slices.Compact(all)).name+".")
 }
 
 // poolOwners returns the owner of a key in each pool of the given members.

@@ -73,6 +73,7 @@ var problems = []problem{
 		exit: "messages are undeliverable",
 	},
 	{severity: stuck, found: diagnosed("unserved"), exit: "messages or alarms wait for a kind without a host"},
+	listing(mentioned, "overloaded", func(r *checkReply) []string { return r.NodesWith("overload") }),
 	listing(mentioned, "paused kinds", func(r *checkReply) []string { return r.Paused }),
 }
 

@@ -256,6 +256,9 @@ func (s statusReply) sentence() string {
 	if len(s.Undeliverable) > 0 {
 		parts = append(parts, "kinds with undeliverable messages: "+report.List(slices.Sorted(maps.Keys(s.Undeliverable))))
 	}
+	if nodes := s.NodesWith("overload"); len(nodes) > 0 {
+		parts = append(parts, "overloaded: "+report.List(nodes))
+	}
 	if len(s.Paused) > 0 {
 		parts = append(parts, "paused kinds: "+report.List(s.Paused))
 	}
