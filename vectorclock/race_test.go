@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -47,4 +48,33 @@ func TestConcurrentReadsWhileClonesAreWritten(t *testing.T) {
 		}
 		all.Wait()
 	}
+}
+
+// A loop may unmarshal into one variable and hand each result to another goroutine by
+// assignment. That goroutine then owns the clock, and may change its actors while the loop
+// unmarshals the next one. The race detector must report nothing.
+func TestUnmarshalBinaryWhileTheLastResultIsWritten(t *testing.T) {
+	sent := testenv.Must(vectorclock.FromCounts(map[string]uint64{"a": 1, "c": 2}, 1))
+	data := testenv.Must(sent.MarshalBinary())
+
+	var all sync.WaitGroup
+	var received vectorclock.Clock
+	for range 50 {
+		if err := received.UnmarshalBinary(data); err != nil {
+			t.Fatal(err)
+		}
+		all.Add(1)
+		go func(own vectorclock.Clock) {
+			defer all.Done()
+			for _, actor := range []string{"b", "d"} {
+				testenv.Must(own.Increment(actor, 2))
+				testenv.Must(own.MarshalBinary())
+			}
+			own.Remove("a")
+			if got, want := own.String(), "{b:1 c:2 d:1}"; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}(received)
+	}
+	all.Wait()
 }
