@@ -49,7 +49,7 @@ var (
 // A Handler is one event of an activation.
 type Handler struct {
 	Style
-	shedder shedder
+	stopwatch stopwatch
 }
 
 // A Func runs the user code of a handler on the decoded state, and fills in its effects.
