@@ -4,7 +4,7 @@
 %% no macros, since the text is compiled without its preprocessor.
 -module(clk_bench).
 -behaviour(gen_server).
--export([serve/0, measure/0, init/1, handle_call/3, handle_cast/2]).
+-export([serve/0, measure/0, start_servers/1, collect/0, await_casts/1, init/1, handle_call/3, handle_cast/2]).
 
 %% The serving node.
 
@@ -19,12 +19,30 @@ wait_for_end() ->
         _ -> erlang:halt(0, [{flush, false}])
     end.
 
-init([]) -> {ok, 0}.
+%% The servers of a fleet share one counter of casts.
+start_servers(Count) ->
+    Counter = atomics:new(1, []),
+    persistent_term:put(casts, Counter),
+    lists:foreach(fun(I) -> {ok, _} = gen_server:start({local, name(I)}, clk_bench, [Counter], []) end, lists:seq(1, Count)).
+
+name(I) -> list_to_atom("s" ++ integer_to_list(I)).
+
+collect() -> lists:foreach(fun erlang:garbage_collect/1, processes()).
+
+await_casts(N) ->
+    case atomics:compare_exchange(persistent_term:get(casts), 1, N, 0) of
+        ok -> ok;
+        _ -> timer:sleep(1), await_casts(N)
+    end.
+
+init([]) -> {ok, 0};
+init([Counter]) -> {ok, Counter}.
 
 handle_call(count, _From, N) -> {reply, N, 0};
 handle_call({echo, Body}, _From, N) -> {reply, Body, N}.
 
-handle_cast({take, _Body}, N) -> {noreply, N + 1}.
+handle_cast({take, _Body}, N) when is_integer(N) -> {noreply, N + 1};
+handle_cast({take, _Body}, Counter) -> atomics:add(Counter, 1, 1), {noreply, Counter}.
 
 %% The measuring node.
 
@@ -63,6 +81,14 @@ work("beside", [Bytes, Ms]) ->
     spawn_link(fun() -> Self ! {moved, bulk(Bytes, now_ns(), Ms * 1000000, 0), atomics:put(Stop, 1, 1)} end),
     Took = while(Stop, 1, []),
     receive {moved, {Moved, T}, ok} -> quantiles(Took) ++ [Moved, T] end;
+work("start_servers", [Count]) ->
+    ok = erpc:call(serving_node(), clk_bench, start_servers, [Count]),
+    Servers = list_to_tuple([{name(I), serving_node()} || I <- lists:seq(1, Count)]),
+    persistent_term:put(fleet, {Servers, atomics:new(1, [])}),
+    [];
+work("collect", []) ->
+    ok = erpc:call(serving_node(), clk_bench, collect, []),
+    [];
 work("local_call", [N]) ->
     Body = body(1),
     Start = now_ns(),
@@ -77,7 +103,14 @@ work("local_cast", [N]) ->
 
 now_ns() -> erlang:monotonic_time(nanosecond).
 
-server() -> {bench, 'server@127.0.0.1'}.
+serving_node() -> 'server@127.0.0.1'.
+
+%% The only server, or the next one of the fleet.
+server() ->
+    case persistent_term:get(fleet, none) of
+        none -> {bench, serving_node()};
+        {Servers, Turn} -> element(atomics:add_get(Turn, 1, 1) rem tuple_size(Servers) + 1, Servers)
+    end.
 
 %% A body of 64 bytes that no other call carries.
 body(N) -> <<N:64, 0:(448)>>.
@@ -134,9 +167,20 @@ caller(Boss, Stop, First) ->
 flood(Size, N) ->
     Body = binary:copy(<<"x">>, Size),
     Start = now_ns(),
-    casts(server(), N, Body),
-    N = gen_server:call(server(), count, infinity),
+    case persistent_term:get(fleet, none) of
+        none ->
+            casts(server(), N, Body),
+            N = gen_server:call(server(), count, infinity);
+        _ ->
+            fleet_casts(N, Body),
+            ok = erpc:call(serving_node(), clk_bench, await_casts, [N])
+    end,
     now_ns() - Start.
+
+fleet_casts(0, _Body) -> ok;
+fleet_casts(N, Body) ->
+    gen_server:cast(server(), {take, Body}),
+    fleet_casts(N - 1, Body).
 
 casts(_To, 0, _Body) -> ok;
 casts(To, N, Body) ->

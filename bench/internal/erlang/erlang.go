@@ -158,6 +158,19 @@ func (n *Nodes) local(work string, count int) (time.Duration, error) {
 	return time.Duration(x[0]), nil
 }
 
+// StartServers starts count servers on the serving node. Calls and casts between the nodes then go to
+// each of them in turn.
+func (n *Nodes) StartServers(count int) error {
+	_, err := n.ask(0, 0, "start_servers", count)
+	return err
+}
+
+// Collect collects the garbage of every process on the serving node.
+func (n *Nodes) Collect() error {
+	_, err := n.ask(0, 0, "collect")
+	return err
+}
+
 // PIDs returns the ids of both processes.
 func (n *Nodes) PIDs() []int { return []int{n.server.PID(), n.client.PID()} }
 

@@ -36,6 +36,12 @@ func TestBenchmarksRunIfErlIsInstalled(t *testing.T) {
 			t.Errorf("local %s: %v, %v", what, took, err)
 		}
 	}
+	if err := errors.Join(n.StartServers(10), n.Collect()); err != nil {
+		t.Errorf("ten servers: %v", err)
+	}
+	if x, err := n.OneWay(64, 100); err != nil || x.Delivered != 100 {
+		t.Errorf("one way, to ten servers: %+v, %v", x, err)
+	}
 	if err := n.Close(); err != nil {
 		t.Errorf("close: %v", err)
 	}

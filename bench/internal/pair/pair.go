@@ -113,7 +113,7 @@ func StartOver(s system.System, path Path) (*Pair, error) {
 	p.Addr = a.Addr
 	if path != (Path{}) {
 		server := hostPort.FindString(a.Addr)
-		if p.proxy, err = path.proxy(server); err != nil {
+		if p.proxy, err = path.Proxy(server); err != nil {
 			return nil, errors.Join(err, c.Stop())
 		}
 		a.Addr = strings.Replace(a.Addr, server, p.proxy.Addr().String(), 1)

@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 	"github.com/clusterluck/clusterluck/bench/internal/system"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The test binary also serves as the server process.
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	os.Exit(m.Run())
+	testenv.Main(m)
 }
 
 // remote returns the systems that serve other processes.

@@ -20,9 +20,9 @@ type Path struct {
 	Rate int
 }
 
-// proxy returns a listener whose connections lead to addr over p. Each ends when either
+// Proxy returns a listener whose connections lead to addr over p. Each ends when either
 // side closes it.
-func (p Path) proxy(addr string) (net.Listener, error) {
+func (p Path) Proxy(addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err

@@ -109,7 +109,17 @@ type routedClient struct{ *router }
 
 func dialMember(addr, way string) (Client, error) {
 	addr, cookie, _ := strings.Cut(addr, "/")
-	node, err := membership.Start(context.Background(), membership.Config{Client: true, Join: []string{addr}, Cookie: cookie})
+	node, err := startClient(membership.Config{Join: []string{addr}, Cookie: cookie})
+	if err != nil {
+		return nil, err
+	}
+	return routedClient{newRouter(node, way, oursEcho+"@"+oursNode)}, nil
+}
+
+// startClient starts a client, and waits until it knows its cluster.
+func startClient(config membership.Config) (*membership.Cluster, error) {
+	config.Client = true
+	node, err := membership.Start(context.Background(), config)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +128,7 @@ func dialMember(addr, way string) (Client, error) {
 	if err := node.WaitConverged(ctx); err != nil {
 		return nil, errors.Join(err, node.Close())
 	}
-	return routedClient{newRouter(node, way, oursEcho+"@"+oursNode)}, nil
+	return node, nil
 }
 
 func (c routedClient) Call(_, req []byte) ([]byte, error) { return routeCall(c.router, req) }

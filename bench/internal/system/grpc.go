@@ -75,12 +75,14 @@ func grpcDials(w *wire) grpc.DialOption {
 
 type grpcServer struct{ sink *Sink }
 
-func serveGRPC(w *wire, sink *Sink) (*Server, error) {
+func serveGRPC(w *wire, sink *Sink) (*Server, error) { return serveGRPCWith(w, sink) }
+
+func serveGRPCWith(w *wire, sink *Sink, options ...grpc.ServerOption) (*Server, error) {
 	l, err := listen()
 	if err != nil {
 		return nil, err
 	}
-	s := grpc.NewServer(grpcServes(w)...)
+	s := grpc.NewServer(append(grpcServes(w), options...)...)
 	s.RegisterService(&grpc.ServiceDesc{
 		ServiceName: grpcService,
 		HandlerType: (*any)(nil),
@@ -144,8 +146,8 @@ type grpcClient struct {
 	take grpc.ClientStream
 }
 
-func dialGRPC(w *wire, addr string) (*grpcClient, error) {
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpcDials(w))
+func dialGRPC(w *wire, addr string, options ...grpc.DialOption) (*grpcClient, error) {
+	conn, err := grpc.NewClient("passthrough:///"+addr, append(options, grpcDials(w))...)
 	if err != nil {
 		return nil, err
 	}

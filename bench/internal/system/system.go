@@ -110,7 +110,7 @@ func All() []System {
 
 // ByName returns the system of that name.
 func ByName(name string) (System, error) {
-	for _, s := range slices.Concat(All(), Routed()) {
+	for _, s := range slices.Concat(All(), Routed(), Guide(false), Guide(true), Fleets()) {
 		if s.Name == name {
 			return s, nil
 		}

@@ -29,13 +29,19 @@ func watchGrowth(pid int) growth {
 func (g growth) most() float64 { return peakMemory(g.pid) - g.before }
 
 // peakMemory returns the peak resident memory of a process in MiB, or NaN if it is unavailable.
-func peakMemory(pid int) float64 {
+func peakMemory(pid int) float64 { return statusMemory(pid, "VmHWM:") }
+
+// residentMemory is like peakMemory for the current resident memory.
+func residentMemory(pid int) float64 { return statusMemory(pid, "VmRSS:") }
+
+// statusMemory returns the size that the status file of a process gives after label.
+func statusMemory(pid int, label string) float64 {
 	data, err := os.ReadFile(processFile(pid, "status"))
 	if err != nil {
 		return math.NaN()
 	}
 	for line := range strings.Lines(string(data)) {
-		if value, ok := strings.CutPrefix(line, "VmHWM:"); ok {
+		if value, ok := strings.CutPrefix(line, label); ok {
 			kb, err := strconv.ParseFloat(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 64)
 			if err == nil {
 				return kb / 1024

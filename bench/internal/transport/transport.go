@@ -51,6 +51,10 @@ func (b *bench) works(env report.Env) []report.Work {
 		b.connections(25), // first, because later works leave free stacks that it would reuse
 		b.local(),
 		b.localByKey().In(keysTable), b.remoteByKey().In(keysTable),
+		b.service(64, false, serviceGoal).In(guideTable),
+		b.service(1, false, loneServiceGoal).In(guideTable),
+		b.service(64, true, tracedServiceGoal).In(guideTable),
+		b.servers().In(serversTable),
 		b.latency(),
 		b.rate(64, calls64Goal), b.rate(1024, calls1024Goal), b.structRate(),
 		b.oneWay("64 B", 64, smallCastGoal), b.oneWay("1 KiB", 1<<10, midCastGoal),
