@@ -18,8 +18,11 @@ pngquant --nofs --strip --force --output docs/live-page.png 32 "$tmp/live-page.p
 # The ring. The test starts three nodes, and runs "clusterluck ring --svg".
 go test -count=1 -run '^TestReadmeHasThePictureOfARing$' ./cmd/clusterluck -update-picture
 
-# The plot, by the commands in docs/reference/ringbench.md. The empty environment
-# keeps the user's settings out of it.
+# The plot of goodput, from the data that the benchmark "overload" has recorded.
+go -C bench run ./cmd/goodput ../docs/benchmarks/data/overload.csv ../docs/goodput.svg
+
+# The plot of peak load, by the commands in docs/reference/ringbench.md. The empty
+# environment keeps the user's settings out of it.
 go build -o "$tmp/" ./cmd/ringbench
 env -i "$tmp/ringbench" run --nodes 3,10,30,100 --algo ring,jump,rendezvous --only balance -o "$tmp/balance.json" >/dev/null
 env -i "$tmp/ringbench" report "$tmp/balance.json" --plot peak -o docs/peak-load.svg

@@ -50,6 +50,9 @@ type receipt struct {
 	Sum   string `cbor:"sum"`
 }
 
+// maxUploads limits the uploads in flight. Further requests wait in the server's mailbox.
+const maxUploads = 16
+
 // store returns the init function of a server that keeps files in dir. Uploads run in
 // their own goroutines, so that several can be in flight at once.
 func store(dir string) func(ctx context.Context, s *genserver.Server) error {
@@ -59,6 +62,7 @@ func store(dir string) func(ctx context.Context, s *genserver.Server) error {
 			return err
 		}
 		s.OnStop(func(error) { root.Close() })
+		s.SetMaxAsync(maxUploads)
 		genserver.HandleReader(s, "put",
 			func(ctx context.Context, from genserver.From, name string, body io.Reader) (receipt, error) {
 				return genserver.Async(ctx, from, func(context.Context) (receipt, error) { return put(root, name, body) })

@@ -125,7 +125,9 @@ func TestOwnLifecycleRollsOut(t *testing.T) {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				time.Sleep(100 * time.Millisecond)
 				call := membership.KeyCall{Key: r.URL.Path, Server: "images", Event: "work", Value: r.URL.Path}
-				reply, err := membership.CallPool[string](r.Context(), node.Pool("images"), call)
+				ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+				defer cancel()
+				reply, err := membership.CallPool[string](ctx, node.Pool("images"), call)
 				fmt.Fprint(w, reply, err)
 			})
 		}

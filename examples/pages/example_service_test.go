@@ -46,7 +46,9 @@ var accounts = entity.Kind[Account]{Name: "account", Handlers: []entity.Handler[
 func accountRoutes(stopping context.Context, node *membership.Cluster) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
-		if _, err := openAccount.Call(r.Context(), node, r.PathValue("name"), "pro"); err != nil {
+		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := openAccount.Call(ctx, node, r.PathValue("name"), "pro"); err != nil {
 			log.Printf("request failed: %q", err)
 			http.Error(w, "try again later", http.StatusServiceUnavailable)
 		}

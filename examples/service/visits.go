@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
+	"time"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
+
+// callTimeout is the deadline of each call, by which an overloaded server sheds load.
+const callTimeout = 5 * time.Second
 
 // A count is the reply to a visit.
 type count struct {
@@ -26,8 +30,11 @@ func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 			http.Error(w, "invalid key: want at most 255 bytes of UTF-8", http.StatusBadRequest)
 			return
 		}
+
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
 		call := membership.KeyCall{Key: key, Server: "visits", Event: "visit", Value: key}
-		reply, err := membership.CallPool[count](r.Context(), node.Pool("visits"), call)
+		reply, err := membership.CallPool[count](ctx, node.Pool("visits"), call)
 		if err != nil {
 			slog.Warn("visit failed", "key", key, "err", err)
 			http.Error(w, "the key's owner did not reply", http.StatusBadGateway)

@@ -117,6 +117,7 @@ func ExampleAsync() {
 	k := node("a")
 	defer k.Close()
 	_, err := genserver.Start(k, "prices", func(_ context.Context, s *genserver.Server) error {
+		s.SetMaxAsync(10)
 		asked := 0
 		genserver.Handle(s, "price", func(ctx context.Context, from genserver.From, item string) (int, error) {
 			asked++

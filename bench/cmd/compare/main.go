@@ -42,6 +42,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/flood"
 	"github.com/clusterluck/clusterluck/bench/internal/membership"
 	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
+	"github.com/clusterluck/clusterluck/bench/internal/overload"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 	"github.com/clusterluck/clusterluck/bench/internal/ring"
@@ -75,6 +76,8 @@ func server(args []string) func(io.Reader, io.Writer) error {
 		return func(in io.Reader, out io.Writer) error { return nodehost.Serve(args[1], in, out) }
 	case len(args) == 1 && args[0] == flood.Flag:
 		return flood.Serve
+	case len(args) == 1 && args[0] == overload.Flag:
+		return overload.Serve
 	}
 	return nil
 }
@@ -86,6 +89,7 @@ func groups() []report.Group {
 		clock.Group(),
 		transport.Group(),
 		transport.DistanceGroup(),
+		overload.Group(),
 		membership.Group(),
 		entity.Group(),
 		entity.DurableGroup(),

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The test binary also serves as the helper process of a benchmark.
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	os.Exit(m.Run())
+	testenv.Main(m)
 }
 
 func command(args ...string) (code int, stdout, stderr string) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -35,8 +36,10 @@ func routes(node *membership.Cluster) http.Handler {
 		fmt.Fprintln(w, pool.Ring().AppendOwners(nil, r.PathValue("key"), 2))
 	})
 	mux.HandleFunc("POST /visits/{key}", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+		defer cancel()
 		key := r.PathValue("key")
-		reply, err := membership.CallPool[string](r.Context(), pool, membership.KeyCall{
+		reply, err := membership.CallPool[string](ctx, pool, membership.KeyCall{
 			Key:    key, // selects the node
 			Server: "counter",
 			Event:  "visit",
