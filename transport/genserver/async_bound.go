@@ -85,7 +85,7 @@ func (f From) releaseAsyncSlot(slots *asyncSlots) {
 		return
 	}
 
-	var wake chan<- struct{}
+	var wake *consumer
 	ep.mu.Lock()
 	slots.used--
 	if ep.inc == s && ep.box.isGated() {
