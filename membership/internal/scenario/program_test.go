@@ -134,8 +134,9 @@ func (in *instance) nest(name string, children ...genserver.Child) []genserver.C
 	if in.tree != "nested" {
 		return children
 	}
-	inner := genserver.Child{Name: name + "-inner", Init: in.supervise(children...)}
-	return []genserver.Child{{Name: name + "-middle", Init: in.supervise(inner)}}
+	const limit = 3 * time.Second // enough for everything but the Async functions, which it excludes
+	inner := genserver.Child{Name: name + "-inner", Init: in.supervise(children...), Shutdown: limit}
+	return []genserver.Child{{Name: name + "-middle", Init: in.supervise(inner), Shutdown: limit}}
 }
 
 // child adds the program's OnStop function to a server.
@@ -224,7 +225,10 @@ func (in *instance) serveUploader(ctx context.Context, s *genserver.Server) erro
 	}
 	genserver.Handle(s, "work", work)
 	genserver.Handle(s, "late", func(ctx context.Context, from genserver.From, _ slowToEncode) (bool, error) {
-		return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) { return true, pause(ctx, 300*time.Millisecond) })
+		return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+			err := pause(ctx, 300*time.Millisecond)
+			return true, errors.Join(err, service.NodeOf(ctx).CheckRouting()) // a request of its own would need that
+		})
 	})
 	if in.background == "an endless Async function" && s.Name() == uploader(0) {
 		return genserver.Cast(ctx, s.Kernel(), s.Name(), "work", 1000*time.Hour)

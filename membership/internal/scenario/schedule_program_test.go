@@ -193,10 +193,27 @@ func (t *trial) operate() {
 		t.ok("cast", t.cast(uploader(0), "work", 22*time.Second))
 	}
 
+	if t.queuesForFragile() {
+		t.ok("cast", t.cast(fragileServer, "crash", struct{}{})) // it waits for the restart
+	}
+
 	if !bySignal && !t.exitsByItself() {
 		t.command()
 	}
 	t.stop(bySignal)
+}
+
+// queuesForFragile reports whether a message waits for a server that cannot restart.
+func (t *trial) queuesForFragile() bool {
+	return t.background == "a server that cannot restart" && t.seed%2 == 0
+}
+
+// waitForRestart returns the time for which an operation with the given limit waits for that server.
+func (t *trial) waitForRestart(limit time.Duration) time.Duration {
+	if t.queuesForFragile() {
+		return limit
+	}
+	return 0
 }
 
 func (t *trial) after(d time.Duration, f func()) {
@@ -245,7 +262,7 @@ func (t *trial) command() {
 		"long casts by name":      24 * time.Second, // a first round of 3 s, the limit of 20 s, and the rest of a round
 		"entities that cast":      3 * time.Second,
 		"HTTP handlers that cast": 3 * time.Second,
-	}[t.background]
+	}[t.background] + t.waitForRestart(20*time.Second)
 	if took := time.Since(began); err != nil || took > limit {
 		t.Errorf("the command has taken %v, want at most %v: %v", took, limit, err)
 	}
@@ -275,7 +292,7 @@ func (t *trial) stop(first bool) {
 		"one long function":       15 * time.Second,
 		"long casts by name":      24 * time.Second, // the limit once, two rounds of 3 s, and the children in turn
 		"entities that cast":      3 * time.Second,
-	}[t.background]
+	}[t.background] + t.waitForRestart(10*time.Second)
 	if took > limit {
 		t.Errorf("the stop has taken %v, want at most %v", took, limit)
 	}
