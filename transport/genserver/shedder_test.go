@@ -4,8 +4,8 @@ import "testing"
 
 // All calls have a budget of 1200.
 func TestShedderRefuses(t *testing.T) {
-	suspicious := shedder{since: 1000, timeouts: shedTimeouts - 1, lastTrouble: 1200}
-	shedding := shedder{since: 1000, timeouts: shedTimeouts, lastTrouble: 1400, until: 11000}
+	suspicious := shedder{since: 1000, timeouts: shedTimeouts - 1, budget: 1200, lastTrouble: 1200}
+	shedding := shedder{since: 1000, timeouts: shedTimeouts, budget: 1200, lastTrouble: 1400, until: 11000}
 	tests := []struct {
 		name                  string
 		state                 shedder
