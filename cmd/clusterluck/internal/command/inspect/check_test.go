@@ -58,6 +58,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("parked")}, "some messages or alarms are parked", true, false},
 		{checkReply{Diagnosis: diagnosis("undeliverable")}, "some messages are undeliverable", true, false},
 		{checkReply{Diagnosis: diagnosis("unserved")}, "", true, false},
+		{checkReply{Diagnosis: report.Diagnosis{Problems: []clusterhttp.Problem{{Type: "overload", Nodes: []string{"b", "a"}}}}}, "overloaded: a, b", false, false},
 		{checkReply{Diagnosis: report.Diagnosis{Paused: []string{"x"}}}, "paused kinds: x", false, false},
 	}
 	if len(tests) != len(problems) {
