@@ -156,7 +156,7 @@ func (d *diagnosis) checkOverload(reports []memberReport) {
 		}
 	}
 
-	d.addServers("overload", warning, calls, " is overloaded, and its calls are refused or time out: add members, reduce the load, or speed up the handler and what it waits for")
+	d.addServers("overload", warning, calls, " is overloaded, and its calls are refused or time out: add members, reduce the load, or speed up the handler; give Async functions a bound with SetMaxAsync")
 	d.addServers("overload", warning, casts, " is overloaded, and has more casts than a stop could finish: add members, or slow down their producers")
 	d.addServerSentence(either, "overloaded")
 }

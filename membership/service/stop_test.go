@@ -126,6 +126,39 @@ func TestStopFinishesThePipelineOfATimer(t *testing.T) {
 	})
 }
 
+// A tick starts 30 successive steps, or a batch that outlasts step 3. Each step is also passed on to p.
+func TestStopFinishesTheLongWorkOfATimer(t *testing.T) {
+	for _, tt := range []struct{ chains, steps int }{{1, 30}, {120, 1}} {
+		inWorld(t, func(w *world) {
+			var finished atomic.Int32
+			serve := func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "tick", func(ctx context.Context, _ genserver.From, _ int) (_ bool, err error) {
+					for range tt.chains {
+						err = errors.Join(err, genserver.Cast(ctx, s.Kernel(), "q", "step", tt.steps))
+					}
+					return true, err
+				})
+				genserver.Handle(s, "step", func(ctx context.Context, _ genserver.From, left int) (_ bool, err error) {
+					w.pass(100 * time.Millisecond)
+					if left > 1 {
+						err = genserver.Cast(ctx, s.Kernel(), "q", "step", left-1)
+					}
+					return true, errors.Join(err, genserver.Cast(ctx, s.Kernel(), "p", "work", time.Millisecond))
+				})
+				s.SendAfter(time.Minute, "tick", 0)
+				return nil
+			}
+			a := w.start("a", asyncWorker(true, &finished, io.Discard), func(c *service.Config) { c.Servers["q"], c.Leave = serve, true })
+			w.pass(time.Minute + 50*time.Millisecond)
+
+			a.signal()
+			if err := a.wait(); err != nil || int(finished.Load()) != tt.chains*tt.steps {
+				w.Errorf("Run = %v, with %d of %d steps", err, finished.Load(), tt.chains*tt.steps)
+			}
+		})
+	}
+}
+
 func TestHandlersFindTheirNode(t *testing.T) {
 	inWorld(t, func(w *world) {
 		found := make(chan *membership.Cluster, 3)

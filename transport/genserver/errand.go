@@ -12,8 +12,9 @@ type errand struct {
 	hops  int // the number of requests that lead from its beginning to this one, up to errandHopsMax+1
 }
 
-// errandHopsMax is the length beyond which a chain of an errand's requests counts as a loop.
-const errandHopsMax = 8
+// errandHopsMax is the length beyond which a chain of an old errand's requests counts as a loop. A shorter one
+// is old because of its queues, which a drain can finish.
+const errandHopsMax = 3
 
 // next returns the errand of a request that the handler of e makes. It returns nil if e is nil.
 func (e *errand) next() *errand {
@@ -54,12 +55,28 @@ type errandWindow struct {
 	maxAge  time.Duration
 }
 
-// includes reports whether a drain waits for the work of e, which is nil for that of a request. A nil window
-// includes everything.
+// includes reports whether a drain waits for the queued requests of e, which is nil for the work of a request. A
+// nil window includes everything.
 func (w *errandWindow) includes(e *errand) bool {
 	if w == nil || e == nil {
 		return true
 	}
-	isLoop := e.hops > errandHopsMax
-	return !isLoop && !e.began.After(w.begunBy) && time.Since(e.began) < w.maxAge
+	isLoop := e.hops > errandHopsMax && w.isOld(e)
+	return !isLoop && !e.began.After(w.begunBy)
+}
+
+// isOld reports whether e is an errand that has outlasted maxAge. Its running code may never return.
+func (w *errandWindow) isOld(e *errand) bool {
+	return w != nil && e != nil && time.Since(e.began) >= w.maxAge
+}
+
+// oldErrandTime is the time for which a drain waits for a handler or an Async function of an old errand.
+const oldErrandTime = time.Second
+
+// limit returns the time for which a drain waits for the running code of e, given that for a request.
+func (w *errandWindow) limit(e *errand, usual time.Duration) time.Duration {
+	if w.isOld(e) {
+		return min(usual, oldErrandTime)
+	}
+	return usual
 }
