@@ -1,0 +1,51 @@
+package scenario_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// A seed has just restarted, and its dial of n2 is slow. A second process with the ID and the advertised
+// address of n2 gets through first. The seed n1 wins the tie between two dials, and n3 loses it.
+func TestRestartedSeedRefusesADuplicateWhileItDialsTheOriginal(t *testing.T) {
+	for _, seed := range []string{"n1", "n3"} {
+		for _, advertise := range []string{"n2:7022", ":7022"} {
+			var config membership.Config
+			noteConfig := func(c *membership.Config) { config = *c }
+			bubble(t, clustertest.Config{Node: noteConfig}, 3, func(w *world) {
+				elapse(20 * time.Second) // the records are saved
+				w.Kill(seed)
+				slow := transporttest.Faults{DelayMin: 40 * time.Millisecond}
+				w.Network().Set(seed, "n2", slow)
+				w.Network().Set("n2", seed, slow)
+				elapse(10 * time.Second)
+				w.Restart(seed)
+				go w.Node(seed).Kernel().Ping(w.Context(), "n2")
+				elapse(5 * time.Millisecond)
+
+				config.ID, config.Addr, config.Advertise, config.Dir = "n2", "twin:7022", advertise, ""
+				config.Network, config.Join = w.Network().Host("twin"), []string{seed + ":7022"}
+				twin, err := membership.Start(context.Background(), config)
+				w.ok("start the duplicate", err)
+				defer twin.Close()
+
+				for range 200 {
+					elapse(5 * time.Millisecond)
+					if p, _ := twin.Kernel().Peer(seed); p.Connected {
+						w.Errorf("%s has admitted the duplicate at %q", seed, advertise)
+						break
+					}
+				}
+				if err := twin.CheckRouting(); !errors.Is(err, membership.ErrDuplicateID) || !twin.Alone() {
+					w.Errorf("the duplicate is standalone: %t; CheckRouting() = %v, want ErrDuplicateID", twin.Alone(), err)
+				}
+			})
+		}
+	}
+}
