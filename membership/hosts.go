@@ -14,7 +14,7 @@ func (c *Cluster) initHosts() {
 	c.entities = hosts.NewRegistry(func(s EntityStats) string { return s.Kind }, EntityStats.plus)
 	c.drainer = hosts.NewDrainer(hosts.Node{
 		ID: c.cfg.ID, Life: c.life, Log: c.log, ProbeInterval: c.cfg.Profile.period(),
-		Hosts: c.entities.Hosts, Peers: c.peers, Out: c.Out, Updated: c.Updated,
+		Hosts: c.entities.Hosts, Peers: c.peers, Out: c.Out, Evicted: c.Evicted, Updated: c.Updated,
 		Pools: hosts.Pools{
 			Served: c.servedPools, Offered: c.offeredPools, Drain: c.drainPools, Resume: c.resumePools,
 		},
