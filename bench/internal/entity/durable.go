@@ -67,7 +67,7 @@ func (d *durable) works(env report.Env) []report.Work {
 		d.tripsWork(1).In(sparseTable),
 		d.dormantWork(1).In(sparseTable),
 		d.quietWork().In(sparseTable),
-		d.heapWork(12),
+		d.heapWork(12).In("heap"),
 		d.statementsWork(3),
 		d.alarmWork(100*time.Millisecond),
 	)

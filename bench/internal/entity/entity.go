@@ -24,7 +24,7 @@ const caveats = `Caveats:
 - Calls echo 64 bytes, and all handlers except Read increment a counter. Calls are made one at a time, to 256 active entities,
   servers or virtual actors in turn. The local method adds 1 to a counter, in as many active entities as its row states.
 - Proto.Actor runs without TLS, with its distributed-hash identity lookup and an in-memory cluster provider. clusterluck always encrypts.
-- Memory is the growth of the live heap. It includes the key, of 12 bytes.
+- Memory is the growth of the live heap, or of the resident set where a row says so. It includes the key, of 12 bytes.
 - Settling hosts hold almost no states, and only the connections that gossip keeps are open at the start.
   The network is in memory, with at most 16 status calls in flight, so elapsed times do not predict those of a real cluster.
   Calls are those between nodes, without gossip. Bytes include gossip and handshakes.
@@ -40,6 +40,7 @@ func works(env report.Env) []report.Work {
 		activeKeys, dormantKeys, drainKeys, sizes = 1_000, 10_000, 5_000, []int{8}
 	}
 	all := []report.Work{
+		activeMemoryWork(8_000, 7.5), // first, while the heap has no half-empty spans to fill
 		callWork(env, 2.4).In("calls"),
 		manyKeysWork(env, activeKeys, 3).In("calls"),
 		memoryWork(dormantKeys, 200),

@@ -9,6 +9,45 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
+// activeMemoryWork measures the resident memory of an active entity without Init, after one local call.
+// The limit is in kB.
+func activeMemoryWork(count int, limit float64) report.Work {
+	name := fmt.Sprintf("active entity, %d keys", count)
+	run := func() ([]report.Row, error) {
+		c := newCluster()
+		defer c.close()
+		if err := c.startHosts(counterKind(true, nil), "a"); err != nil {
+			return nil, err
+		}
+		n := c.nodes[0]
+		keys := n.ownedKeys(count + 1)
+
+		// The first call waits for the host, and sets up what all entities share.
+		if _, err := addMethod.Call(c.ctx, n.Cluster, keys[0], 1); err != nil {
+			return nil, err
+		}
+		before := measure.Resident()
+		for _, key := range keys[1:] {
+			if _, err := addMethod.Call(c.ctx, n.Cluster, key, 1); err != nil {
+				return nil, err
+			}
+		}
+		after := measure.Resident()
+		if active := n.host.Stats().Active; active != len(keys) {
+			return nil, fmt.Errorf("%d entities are active, want %d", active, len(keys))
+		}
+
+		r := report.NewRow(name+": resident memory", "kB")
+		if after == 0 {
+			r.Status, r.Note = report.Skipped, "this system does not report resident memory"
+		} else {
+			r.Below(limit, float64(after-before)/1e3/float64(count))
+		}
+		return []report.Row{r}, nil
+	}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("resident memory: ours <= %g kB", limit)}}
+}
+
 // memoryWork measures the heap that a dormant entity needs in addition to its encoded state.
 func memoryWork(count int, limit float64) report.Work {
 	const size = 100

@@ -131,7 +131,7 @@ func (d *durable) heapWork(limit float64) report.Work {
 		each := func(bytes int) float64 { return float64(bytes) / 1000 / float64(all-first) }
 		r := report.NewRow(name, "kB")
 		r.Below(limit, each(heap))
-		r.Note = fmt.Sprintf("after one call from another node; the stack of its goroutine takes %.1f kB more", each(stacks))
+		r.Note = fmt.Sprintf("after one call from another node; goroutine stacks add %.1f kB", each(stacks))
 		return []report.Row{r}, nil
 	}
 	return d.work(name, run, fmt.Sprintf("ours <= %g kB", limit))

@@ -1,6 +1,11 @@
 package measure
 
-import "runtime"
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+)
 
 // Heap returns the bytes of live heap objects. It collects twice, so that objects with finalizers are freed too.
 func Heap() int {
@@ -34,4 +39,20 @@ func Allocated(n int, run func()) (allocs, bytes float64) {
 	run()
 	runtime.ReadMemStats(&after)
 	return float64(after.Mallocs-before.Mallocs) / float64(n), float64(after.TotalAlloc-before.TotalAlloc) / float64(n)
+}
+
+// Resident returns the resident set size of this process in bytes, or 0 if it is unavailable. It first
+// returns free memory to the operating system, so that it is not counted.
+func Resident() int {
+	debug.FreeOSMemory()
+
+	data, err := os.ReadFile("/proc/self/statm")
+	if err != nil {
+		return 0
+	}
+	var size, pages int
+	if _, err := fmt.Sscan(string(data), &size, &pages); err != nil {
+		return 0
+	}
+	return pages * os.Getpagesize()
 }

@@ -58,7 +58,7 @@ func (b *bench) works(env report.Env) []report.Work {
 		lossTraffic = 2 // memberlist gossips far less in a small cluster
 	}
 	return append(works,
-		b.firstCalls(10),
+		b.firstCalls(10).In("links"),
 		b.deaths(deathGoals{killed: 250, times: 40, silent: 0.6}),
 		b.broadcasts(50),
 		b.losses(lossTraffic),

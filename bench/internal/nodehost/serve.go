@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -196,10 +195,10 @@ func (p *process) idle(d time.Duration) Usage {
 // read returns the process's current memory use.
 func read() Memory {
 	runtime.GC()
-	debug.FreeOSMemory() // so that freed memory is not counted as resident
+	resident := int64(measure.Resident())
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return Memory{int64(m.HeapAlloc), int64(m.StackInuse), resident(), runtime.NumGoroutine()}
+	return Memory{int64(m.HeapAlloc), int64(m.StackInuse), resident, runtime.NumGoroutine()}
 }
 
 func (p *process) memory() Memory {
