@@ -117,6 +117,25 @@ func TestSiblingsWireIsFrozen(t *testing.T) {
 	}
 }
 
+func TestSiblingsCodecNamesAMissingFunction(t *testing.T) {
+	var s siblings
+	if _, err := s.Put(new(vectorclock.Clock), "a", "value"); err != nil {
+		t.Fatal(err)
+	}
+	data, err := texts.Append(nil, &s)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var incomplete vectorclock.SiblingsCodec[string]
+	if got, err := incomplete.Append([]byte("kept"), &s); string(got) != "kept" || !strings.Contains(fmt.Sprint(err), "AppendValue is nil") {
+		t.Errorf("Append = %q, %v", got, err)
+	}
+	if _, err := incomplete.Decode(data); !strings.Contains(fmt.Sprint(err), "Value is nil") {
+		t.Errorf("Decode returned the error %v", err)
+	}
+}
+
 func TestSiblingsErrors(t *testing.T) {
 	bad := errors.New("bad value")
 	failing := vectorclock.SiblingsCodec[string]{
