@@ -11,11 +11,12 @@ import "time"
 //
 //   - A request that one of the functions sends to its own server, with its own context. It overtakes the
 //     queued requests. If the mailbox's Len of such requests are waiting, it fails with [transport.ErrOverload].
-//   - The messages of timers and monitors.
+//   - The messages of timers and monitors. The function of a timer's message does not count toward n, so
+//     it cannot keep requests waiting.
 //   - [Server.Stop]. It keeps the bound, but ceases to count the running functions once all of them
-//     are older than the kernel's call timeout, or are those of timers.
+//     are older than the kernel's call timeout.
 //
-// If their handlers call Async, the bound is exceeded. A call that returns to the server through
+// If their handlers call Async, more than n functions can run. A call that returns to the server through
 // another server waits like any other, so servers with bounds must not call each other in a cycle.
 func (s *Server) SetMaxAsync(n int) {
 	s.change(func(ep *endpoint) {
@@ -33,7 +34,7 @@ func (s *Server) SetMaxAsync(n int) {
 type asyncBound struct {
 	max       int
 	slots     *asyncSlots // of the functions that count; replaced by liftBoundLocked
-	lastBegan time.Time   // when the last function of a request began
+	lastBegan time.Time   // when the last of those began
 	timer     *time.Timer // wakes a draining server when it may lift the bound; may be nil
 }
 
@@ -46,7 +47,7 @@ func (s *Server) updateGateLocked() {
 	s.ep.box.setGate(b.max > 0, b.max > 0 && b.slots.used >= b.max)
 }
 
-// acquireAsyncSlot records that the Async function of f's message begins. The result is nil without a bound.
+// acquireAsyncSlot records that the Async function of f's message begins. The result is nil if no bound counts it.
 func (f From) acquireAsyncSlot() *asyncSlots {
 	s := f.to
 	if s == nil {
@@ -57,16 +58,14 @@ func (f From) acquireAsyncSlot() *asyncSlots {
 	}
 	s.ep.asyncs.Add(1)
 	b := s.bound.Load()
-	if b == nil {
+	if b == nil || f.timer { // the bound cannot hold back a timer, whose functions could therefore fill it for good
 		return nil
 	}
 
 	s.ep.mu.Lock()
 	defer s.ep.mu.Unlock()
 	b.slots.used++
-	if !f.timer {
-		b.lastBegan = time.Now()
-	}
+	b.lastBegan = time.Now()
 	if s.ep.inc == s {
 		s.updateGateLocked()
 	}

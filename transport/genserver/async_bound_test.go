@@ -136,6 +136,29 @@ func TestTimersRunAtTheBoundAndStarveNoRequest(t *testing.T) {
 	})
 }
 
+// The timer keeps eight functions running, which the bound cannot hold back.
+func TestFunctionsOfTimersTakeNoPlace(t *testing.T) {
+	everywhere(t, func(p *place) {
+		b := startBounded(p, nil, func(s *genserver.Server) {
+			genserver.Handle(s, "poll", func(ctx context.Context, from genserver.From, _ any) (bool, error) {
+				return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) { return true, pause(ctx, 2*time.Second) })
+			})
+			s.Every(250*time.Millisecond, "poll", nil)
+		})
+		elapse(5 * time.Second)
+
+		for range 4 {
+			want(p.t, cast(p, "s", "work", time.Second), nil)
+		}
+		settle()
+		_, err := call[bool](p, "s", "work", time.Millisecond)
+		want(p.t, err, nil)
+		if settle(); b.finished.Load() != 5 || b.most.Load() != 2 {
+			p.t.Errorf("%d of 5 requests have finished, at most %d at once", b.finished.Load(), b.most.Load())
+		}
+	})
+}
+
 func TestStopProceedsPastEndlessFunctionsAtTheBound(t *testing.T) {
 	everywhere(t, func(p *place) {
 		b := startBounded(p, nil, nil)
