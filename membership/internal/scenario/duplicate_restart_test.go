@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -47,5 +48,25 @@ func TestRestartedSeedRefusesADuplicateWhileItDialsTheOriginal(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Each node takes the other for a possible duplicate. A rejected dial is repeated at once if it has outlasted the
+// spacing of attempts, which must not hide the rejection from the ping that waits for it.
+func TestNodesThatRestartTogetherConnectWithoutATimeout(t *testing.T) {
+	for _, delay := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond, 30 * time.Millisecond} {
+		bubble(t, clustertest.Config{}, 2, func(w *world) {
+			elapse(20 * time.Second) // the records are saved
+			w.Kill("n1", "n2")
+			w.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: delay})
+			w.Restart("n1")
+			n2 := w.Restart("n2")
+
+			began := time.Now()
+			_, err := genserver.Call[string](w.Context(), n2.Kernel(), "id@n1", "id", struct{}{})
+			if took := time.Since(began); err != nil || took >= 500*time.Millisecond {
+				w.Errorf("with a delay of %v, the call took %v, and ended with %v", delay, took, err)
+			}
+		}, serveID)
 	}
 }
