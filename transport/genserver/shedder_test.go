@@ -32,3 +32,24 @@ func TestShedderRefuses(t *testing.T) {
 		}
 	}
 }
+
+// Three callers have timed out by the time 5000, after waiting for up to 1000.
+func TestTimeoutsAreKeptForTheCallsThatTheyConcern(t *testing.T) {
+	for _, tt := range []struct {
+		name                    string
+		budget, now, want, kept int64
+	}{
+		{"a caller like them", 1000, 5100, 3, 0},
+		{"a somewhat more patient caller", 1999, 5100, 3, 0},
+		{"a much more patient caller", 2000, 6000, 0, 3},
+		{"such a caller, much later", 2000, 6001, 0, 0},
+	} {
+		var record timeouts
+		record.recent.Store(3)
+		record.longest.Store(1000)
+		record.latest.Store(5000)
+		if got := record.takeFor(tt.budget, tt.now); got != tt.want || record.recent.Load() != tt.kept {
+			t.Errorf("%s: takeFor = %d and keeps %d, want %d and %d", tt.name, got, record.recent.Load(), tt.want, tt.kept)
+		}
+	}
+}

@@ -36,6 +36,8 @@ type overload struct {
 	// Like self-calls, these calls wait only briefly, or for a small part of their time, although the queue is long.
 	urgent  bool // only a server takes urgent calls
 	patient bool // calls with a deadline of a minute
+
+	noteEvery int // the number of the load's calls for each urgent or patient one
 }
 
 // The targets of an overload.
@@ -60,6 +62,7 @@ func drawOverload(seed uint64, dice *rand.Rand) overload {
 		o.copies = pick(dice, 1, 2)
 		o.urgent = dice.IntN(2) == 0
 	}
+	o.noteEvery = pick(dice, 1, 10)
 	return o
 }
 

@@ -31,10 +31,8 @@ func TestSchedulesOfOverloads(t *testing.T) {
 	})
 }
 
-const (
-	noteEvery   = 10              // the number of the load's calls for each urgent or patient one
-	surveyEvery = 2 * time.Second // of an open page
-)
+// surveyEvery is the interval at which an open page surveys the members.
+const surveyEvery = 2 * time.Second
 
 // A surge sends the calls of an overload from one member.
 type surge struct {
@@ -108,10 +106,10 @@ func (u *surge) offer(load float64, d time.Duration, mayFail bool) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		id := u.calls.begin()
 		u.requests.Go(func() { u.call(id, mayFail) })
-		if id%noteEvery == 0 && u.urgent {
+		if id%u.noteEvery == 0 && u.urgent {
 			u.requests.Go(func() { u.callUrgently(id) })
 		}
-		if id%noteEvery == 0 && u.patient {
+		if id%u.noteEvery == 0 && u.patient {
 			u.requests.Go(func() { u.callPatiently(id) })
 		}
 		elapse(time.Duration(float64(time.Second) / (load * busyRate)))
