@@ -204,6 +204,10 @@ func plain(err error) *Error {
 // describe returns the code, text and data of err. If a method of err panics, as is common for a nil
 // pointer, the text reports the error's type and the panic value.
 func describe(err error) (code, text string, data []byte) {
+	if e, ok := err.(*codedError); ok { // see handlerError
+		return e.code, e.text, nil
+	}
+
 	defer func() {
 		if v := recover(); v != nil {
 			code, text, data = "", panicText(err, v), nil
@@ -241,6 +245,12 @@ func handlerError(err error) (seen error) {
 	if err == nil || err == Later {
 		return err
 	}
+
+	// An overloaded entity refuses most calls with a sentinel, and searching each for causes would cost it capacity.
+	if e, ok := err.(*codedError); ok && !transport.KnownCode(e.code) {
+		return err
+	}
+
 	defer func() {
 		if v := recover(); v != nil {
 			seen = &Error{Text: panicText(err, v)}
