@@ -48,7 +48,7 @@ func TestTimeoutsAreKeptForTheCallsThatTheyConcern(t *testing.T) {
 		record.recent.Store(3)
 		record.longest.Store(1000)
 		record.latest.Store(5000)
-		if got := record.takeFor(tt.budget, tt.now); got != tt.want || record.recent.Load() != tt.kept {
+		if got, _ := record.takeFor(tt.budget, tt.now); got != tt.want || record.recent.Load() != tt.kept {
 			t.Errorf("%s: takeFor = %d and keeps %d, want %d and %d", tt.name, got, record.recent.Load(), tt.want, tt.kept)
 		}
 	}
