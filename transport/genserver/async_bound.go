@@ -1,6 +1,9 @@
 package genserver
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // SetMaxAsync limits the number of the server's running [Async] functions to n. At that bound, further
 // requests wait in the mailbox, where deadlines, load shedding and backpressure apply. If n is 0 or less, there
@@ -12,7 +15,7 @@ import "time"
 //   - A request that one of the functions sends to its own server, with its own context. It overtakes the
 //     queued requests. If the mailbox's Len of such requests are waiting, it fails with [transport.ErrOverload].
 //   - The messages of timers and monitors. The function of a timer's message does not count toward n, so
-//     it cannot keep requests waiting.
+//     it cannot keep requests waiting. Nor do the functions that its requests to the server start.
 //   - [Server.Stop]. It keeps the bound, but ceases to count the running functions once all of them
 //     are older than the kernel's call timeout.
 //
@@ -48,7 +51,7 @@ func (s *Server) updateGateLocked() {
 }
 
 // acquireAsyncSlot records that the Async function of f's message begins. The result is nil if no bound counts it.
-func (f From) acquireAsyncSlot() *asyncSlots {
+func (f From) acquireAsyncSlot(ctx context.Context) *asyncSlots {
 	s := f.to
 	if s == nil {
 		return nil
@@ -58,7 +61,7 @@ func (f From) acquireAsyncSlot() *asyncSlots {
 	}
 	s.ep.asyncs.Add(1)
 	b := s.bound.Load()
-	if b == nil || f.timer { // the bound cannot hold back a timer, whose functions could therefore fill it for good
+	if b == nil || originOf(ctx).uncounted {
 		return nil
 	}
 
@@ -100,6 +103,14 @@ func (f From) releaseAsyncSlot(slots *asyncSlots) {
 func (ep *endpoint) bypassesBoundLocked(o *origin) bool {
 	return o.async != nil && o.async == ep.inc && ep.box.hasGate()
 }
+
+// isOwnUncountedLocked reports whether o is that of an Async function of this server that does not count toward
+// the bound. Those are the functions of timers, and those that their requests start. The bound cannot hold them
+// back, so they could otherwise fill it for good.
+func (ep *endpoint) isOwnUncountedLocked(o *origin) bool { return o.uncounted && o.async == ep.inc }
+
+// isUncounted reports whether r comes from such a function. r may be nil.
+func (r *request) isUncounted() bool { return r != nil && r.more != nil && r.more.uncounted }
 
 // liftBoundLocked is called by a draining server whose messages wait at the bound. If all running functions are
 // older than the call timeout, they may never return. It then ceases to count them, and reports true. Otherwise it

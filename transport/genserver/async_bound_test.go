@@ -136,27 +136,39 @@ func TestTimersRunAtTheBoundAndStarveNoRequest(t *testing.T) {
 	})
 }
 
-// The timer keeps eight functions running, which the bound cannot hold back.
+// The timer keeps eight functions running, which the bound cannot hold back. They are its own, or those
+// of the requests that its own send.
 func TestFunctionsOfTimersTakeNoPlace(t *testing.T) {
-	everywhere(t, func(p *place) {
-		b := startBounded(p, nil, func(s *genserver.Server) {
-			genserver.Handle(s, "poll", func(ctx context.Context, from genserver.From, _ any) (bool, error) {
-				return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) { return true, pause(ctx, 2*time.Second) })
-			})
-			s.Every(250*time.Millisecond, "poll", nil)
-		})
-		elapse(5 * time.Second)
+	for _, event := range []string{"poll", "cast poll", "call poll"} {
+		t.Run(event, func(t *testing.T) {
+			everywhere(t, func(p *place) {
+				functions := map[string]func(context.Context) (bool, error){
+					"poll":      func(ctx context.Context) (bool, error) { return true, pause(ctx, 2*time.Second) },
+					"cast poll": func(ctx context.Context) (bool, error) { return true, genserver.Cast(ctx, p.there, "s", "poll", nil) },
+					"call poll": func(ctx context.Context) (bool, error) { return genserver.Call[bool](ctx, p.there, "s", "poll", nil) },
+				}
+				b := startBounded(p, nil, func(s *genserver.Server) {
+					for name, f := range functions {
+						genserver.Handle(s, name, func(ctx context.Context, from genserver.From, _ any) (bool, error) {
+							return genserver.Async(ctx, from, f)
+						})
+					}
+					s.Every(250*time.Millisecond, event, nil)
+				})
+				elapse(5 * time.Second)
 
-		for range 4 {
-			want(p.t, cast(p, "s", "work", time.Second), nil)
-		}
-		settle()
-		_, err := call[bool](p, "s", "work", time.Millisecond)
-		want(p.t, err, nil)
-		if settle(); b.finished.Load() != 5 || b.most.Load() != 2 {
-			p.t.Errorf("%d of 5 requests have finished, at most %d at once", b.finished.Load(), b.most.Load())
-		}
-	})
+				for range 4 {
+					want(p.t, cast(p, "s", "work", time.Second), nil)
+				}
+				settle()
+				_, err := call[bool](p, "s", "work", time.Millisecond)
+				want(p.t, err, nil)
+				if settle(); b.finished.Load() != 5 || b.most.Load() != 2 {
+					p.t.Errorf("%d of 5 requests have finished, at most %d at once", b.finished.Load(), b.most.Load())
+				}
+			})
+		})
+	}
 }
 
 func TestStopProceedsPastEndlessFunctionsAtTheBound(t *testing.T) {
