@@ -65,7 +65,7 @@ func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 		s.mu.Unlock()
 		return func() {}
 	}
-	s.owned[w] = struct{}{}
+	s.ownLocked(w)
 	s.mu.Unlock()
 	end := Monitor(s.ep.k, ref, func(d Down) {
 		s.do(func() {
