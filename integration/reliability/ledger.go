@@ -66,7 +66,7 @@ func (l ledger) writePage(top string) error {
 
 const intro = `# Reliability
 
-This page records the latest long run of each check, with its date and commit. A row says nothing about later changes to the code.
+This page records the latest run of each check, with its date and commit. A row says nothing about later changes to the code.
 A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
 A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
@@ -103,6 +103,7 @@ const usage = `
 Each run of the simulator draws a new range of seeds. The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
 A seed that has led to a fix becomes a regression test.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check.
+For a longer run, raise ` + "`--for` or `FUZZTIME`, or replace `-long=moderate` with `-long`" + `.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.
 The check pool-rollout needs root too.
 The checks on MySQL and Vitess likewise need the programs that ` + "`.ci/run mysql vitess`" + ` installs.
