@@ -91,7 +91,9 @@ func TestRolloutsOfAPoolOutlastAPausedWorker(t *testing.T) {
 	for i := range 3 {
 		d.members = append(d.members, d.start(d.newHost(), podSpec{ID: fmt.Sprint("n", i), Join: d.addrs(), Load: true, Pool: true}))
 	}
-	producer := d.startProducer(60 << 10) // so that the buffers of the paused worker fill up
+
+	// The buffers of the paused worker must fill up over a second before it is declared down, which can take only two.
+	producer := d.startProducer(240 << 10)
 	d.awaitOneRing()
 	<-time.After(time.Second) // the producer obtains its permits
 
