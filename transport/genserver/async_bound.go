@@ -25,8 +25,12 @@ func (s *Server) SetMaxAsync(n int) {
 	s.change(func(ep *endpoint) {
 		b := s.bound.Load()
 		if b == nil {
-			b = &asyncBound{slots: new(asyncSlots)}
+			b = new(asyncBound)
 			s.bound.Store(b)
+		}
+		if b.max <= 0 {
+			// The running functions must not count, because their requests may wait in the ordinary queue.
+			b.slots = new(asyncSlots)
 		}
 		b.max = n
 		s.updateGateLocked()
@@ -36,7 +40,7 @@ func (s *Server) SetMaxAsync(n int) {
 // An asyncBound is the state of [Server.SetMaxAsync]. The endpoint's lock guards it.
 type asyncBound struct {
 	max       int
-	slots     *asyncSlots // of the functions that count; replaced by liftBoundLocked
+	slots     *asyncSlots // of the functions that count; replaced to cease counting them
 	lastBegan time.Time   // when the last of those began
 	timer     *time.Timer // wakes a draining server when it may lift the bound; may be nil
 }

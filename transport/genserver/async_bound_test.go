@@ -218,3 +218,31 @@ func TestBoundCanBeChangedAndRemoved(t *testing.T) {
 		}
 	})
 }
+
+// Without a bound, a function's request to its own server joins the ordinary queue. A later bound that counted the
+// function would hold that request back for good.
+func TestNewBoundDoesNotCountEarlierFunctions(t *testing.T) {
+	for name, earlier := range map[string][]int{"never bounded": nil, "zero": {0}, "removed": {1, 0}} {
+		t.Run(name, func(t *testing.T) {
+			everywhere(t, func(p *place) {
+				p.start("s", func(_ context.Context, s *genserver.Server) error {
+					for _, n := range earlier {
+						s.SetMaxAsync(n)
+					}
+					genserver.Handle(s, "note", func(context.Context, genserver.From, any) (bool, error) { return true, nil })
+					genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, _ any) (bool, error) {
+						defer s.SetMaxAsync(1)
+						defer time.Sleep(time.Millisecond) // the function sends its request meanwhile
+						return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+							return genserver.Call[bool](ctx, p.there, "s", "note", nil)
+						})
+					})
+					return nil
+				})
+
+				_, err := call[bool](p, "s", "work", nil)
+				want(p.t, err, nil)
+			})
+		})
+	}
+}
