@@ -250,6 +250,28 @@ func ExampleServer_SetMailbox() {
 	// true
 }
 
+// Many mostly idle servers share one set of workers, and have no goroutine of their own.
+func ExampleServer_SetWorkers() {
+	workers := genserver.NewWorkers()
+	defer workers.Close()
+	k := node("a")
+	defer k.Close()
+
+	for i := range 1000 {
+		_, err := genserver.Start(k, fmt.Sprint("room-", i), func(_ context.Context, s *genserver.Server) error {
+			s.SetWorkers(workers)
+			genserver.Handle(s, "number", func(context.Context, genserver.From, any) (int, error) { return i, nil })
+			return nil
+		})
+		if err != nil {
+			panic(err)
+		}
+	}
+
+	fmt.Println(genserver.Call[int](context.Background(), k, "room-42", "number", nil))
+	// Output: 42 <nil>
+}
+
 // A monitor reports that a server has terminated, and the reason.
 func ExampleMonitor() {
 	k := node("a")
