@@ -232,7 +232,7 @@ func TestNewBoundDoesNotCountEarlierFunctions(t *testing.T) {
 					genserver.Handle(s, "note", func(context.Context, genserver.From, any) (bool, error) { return true, nil })
 					genserver.Handle(s, "work", func(ctx context.Context, from genserver.From, _ any) (bool, error) {
 						defer s.SetMaxAsync(1)
-						defer time.Sleep(time.Millisecond) // the function sends its request meanwhile
+						defer elapse(time.Millisecond) // the function sends its request meanwhile
 						return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
 							return genserver.Call[bool](ctx, p.there, "s", "note", nil)
 						})
