@@ -7,8 +7,8 @@ import (
 
 // SetMaxAsync limits the number of the server's running [Async] functions to n. At that bound, further
 // requests wait in the mailbox, where deadlines, load shedding and backpressure apply. If n is 0 or less, there
-// is no limit, which is the default. Call SetMaxAsync from init, because a restart resets the bound, and it
-// does not count the functions that began while there was none.
+// is no limit, which is the default. Call SetMaxAsync from init, because a restart resets the bound. A bound
+// that is set while there is none does not count the functions that are already running.
 //
 // The bound cannot deadlock the server by itself, because these proceed even when it is reached:
 //
