@@ -33,20 +33,21 @@ func TestShedderRefuses(t *testing.T) {
 	}
 }
 
-// The ordinary calls have a budget of 1200, and the last of them reached the head at the time 1000.
+// The ordinary calls have a budget of 1200.
 func TestShedderIgnoresOvertakingCalls(t *testing.T) {
-	shedding := &shedder{since: 500, budget: 1200, lastOrdinary: 1000}
+	shedding := &shedder{since: 500, budget: 1200, afterOrdinary: true}
+	overtaken := &shedder{since: 500, budget: 1200}
 	tests := []struct {
 		name  string
 		state *shedder
 		head  queueHead
 		want  bool
 	}{
-		{"fresh, at a healthy server", nil, queueHead{now: 1100, waited: 10, budget: 60}, true},
-		{"stale, at a healthy server", nil, queueHead{now: 1100, waited: 11, budget: 60}, false},
-		{"impatient", shedding, queueHead{now: 2199, waited: 500, budget: 599}, true},
-		{"half as patient", shedding, queueHead{now: 2199, waited: 500, budget: 600}, false},
-		{"impatient, while the queue stands still", shedding, queueHead{now: 2200, waited: 500, budget: 599}, false},
+		{"fresh, at a healthy server", nil, queueHead{waited: 10, budget: 60}, true},
+		{"stale, at a healthy server", nil, queueHead{waited: 11, budget: 60}, false},
+		{"impatient", shedding, queueHead{waited: 500, budget: 599}, true},
+		{"half as patient", shedding, queueHead{waited: 500, budget: 600}, false},
+		{"impatient, after another overtaking call", overtaken, queueHead{waited: 500, budget: 599}, false},
 	}
 	for _, tt := range tests {
 		if got := tt.state.ignoresOvertaking(tt.head); got != tt.want {
