@@ -120,18 +120,18 @@ func (d *durable) heapWork(limit float64) report.Work {
 		if err := d.create(first); err != nil {
 			return nil, err
 		}
-		heap, stacks := measure.Heap(), measure.Stacks()
+		before := measure.Heap()
 		if err := d.create(all); err != nil {
 			return nil, err
 		}
-		heap, stacks = measure.Heap()-heap, measure.Stacks()-stacks
+		grown := measure.Heap() - before
 		if got := d.setup.hosts.active(); got != all {
 			return nil, fmt.Errorf("got %d active entities, want %d", got, all)
 		}
-		each := func(bytes int) float64 { return float64(bytes) / 1000 / float64(all-first) }
+
 		r := report.NewRow(name, "kB")
-		r.Below(limit, each(heap))
-		r.Note = fmt.Sprintf("after one call from another node; goroutine stacks add %.1f kB", each(stacks))
+		r.Below(limit, float64(grown)/1000/float64(all-first))
+		r.Note = "after one call from another node"
 		return []report.Row{r}, nil
 	}
 	return d.work(name, run, fmt.Sprintf("ours <= %g kB", limit))
