@@ -41,7 +41,7 @@ var checks = []check{
 	{name: "membership-faults", alias: "nodes",
 		what: "In-process clusters converge after faults, keep every confirmed change, and handle or report every cast",
 		command: long + "-run TestSeedsWithLongWork ./membership -long=moderate && " +
-			long + "-run 'TestSeeds|TestSchedules$' ./membership/internal/scenario -long=moderate -first-schedule 7341000 -schedules 300",
+			long + "-run 'TestSeeds|TestSchedules$' ./membership/internal/scenario -long=moderate -first-schedule 1799500000 -schedules 300",
 		shown: "{seeds} fault schedules"},
 	{name: "pool-rollout",
 		what:    "Five real processes and a client fail no call and lose no cast of a pool, through ten rolling restarts in each of six configurations",
