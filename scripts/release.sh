@@ -41,7 +41,7 @@ update_install_lines() {
 	for file in $(git grep -lE "$line" -- '*.md' ':!CHANGELOG.md' ':!docs/appendix'); do
 		rewrite "$file" "s#$line#\\1@$version#g"
 	done
-	rewrite README.md '/^- No version is tagged yet/d'
+	rewrite README.md 's/^No version is tagged yet\. //'
 }
 
 # require_siblings DIR makes a module require each of its siblings at the new version.
