@@ -48,6 +48,13 @@ func (r *reader) uint64() uint64 {
 
 // uvarint reads a uvarint, which must be in its shortest form and no greater than most.
 func (r *reader) uvarint(most uint64) uint64 {
+	if r.at < len(r.data) { // most numbers take one byte
+		if v := uint64(r.data[r.at]); v < 0x80 && v <= most {
+			r.at++
+			return v
+		}
+	}
+
 	v, n := binary.Uvarint(r.data[r.at:])
 	switch {
 	case n <= 0:
@@ -70,22 +77,82 @@ func (r *reader) int() int { return int(r.uvarint(math.MaxInt32)) }
 // name reads a prefix-compressed actor name, which must sort after the previous name,
 // before.
 func (r *reader) name(before string) (string, error) {
-	common, rest := r.int(), r.int()
-	own := r.bytes(rest)
-	switch {
-	case r.err != nil:
-		return "", r.err
-	case common > len(before) || common+rest > MaxActorLen || common+rest == 0:
-		return "", fmt.Errorf("invalid name lengths: shared prefix %d, suffix %d: %w", common, rest, ErrActor)
+	common, own, err := r.nameParts(before)
+	if err != nil {
+		return "", err
 	}
 	name := before[:common] + string(own)
-	switch {
-	case !utf8.ValidString(name):
-		return "", fmt.Errorf("name %q: not UTF-8: %w", name, ErrActor)
-	case before != "" && name <= before || commonPrefix(before, name) != common:
-		return "", fmt.Errorf("name %q after %q: not in canonical form: %w", name, before, ErrEncoding)
+	if err := checkUTF8(name); err != nil {
+		return "", err
 	}
-	return name, nil
+	return name, checkOrder(before, name, common)
+}
+
+// A nameReader reads the ascending names of a list, and shares them through the cache.
+type nameReader struct {
+	last   string
+	hash   uint64 // the hash of the list so far
+	missed bool   // a name was not in the cache
+}
+
+// next is like [reader.name].
+func (l *nameReader) next(r *reader) (string, error) {
+	before := l.last
+	common, text, err := r.nameParts(before)
+	if err != nil {
+		return "", err
+	}
+	if common > 0 {
+		var buf [2 * prefixMax]byte
+		text = append(append(buf[:0], before[:common]...), text...)
+	}
+
+	name, hash := rosters.findName(text)
+	if name == "" {
+		name, l.missed = string(text), true
+		if err := checkUTF8(name); err != nil {
+			return "", err
+		}
+		rosters.offerName(name, hash)
+	}
+	l.last, l.hash = name, l.hash+hash
+	return name, checkOrder(before, name, common)
+}
+
+// share returns an immutable list of the names that next has returned.
+func (l *nameReader) share(names []string) []string {
+	if l.missed { // a list recurs no more often than its names
+		return exactCopy(names)
+	}
+	return rosters.shareHashed(names, l.hash)
+}
+
+// nameParts reads the length of the prefix that a name shares with before, and the rest of the name.
+func (r *reader) nameParts(before string) (common int, own []byte, err error) {
+	common, rest := r.int(), r.int()
+	own = r.bytes(rest)
+	switch {
+	case r.err != nil:
+		return 0, nil, r.err
+	case common > len(before) || common+rest > MaxActorLen || common+rest == 0:
+		return 0, nil, fmt.Errorf("invalid name lengths: shared prefix %d, suffix %d: %w", common, rest, ErrActor)
+	}
+	return common, own, nil
+}
+
+func checkUTF8(name string) error {
+	if !utf8.ValidString(name) {
+		return fmt.Errorf("name %q: not UTF-8: %w", name, ErrActor)
+	}
+	return nil
+}
+
+// checkOrder checks that name follows before, and was encoded with the longest common prefix.
+func checkOrder(before, name string, common int) error {
+	if before != "" && name <= before || commonPrefix(before, name) != common {
+		return fmt.Errorf("name %q after %q: not in canonical form: %w", name, before, ErrEncoding)
+	}
+	return nil
 }
 
 // columns reads the three columns of n entries. The n actors have already been decoded,

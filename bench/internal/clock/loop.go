@@ -31,8 +31,8 @@ const (
 )
 
 // coldClocks returns the number of clocks of n entries, each with its own actors, that
-// a cold decode cycles through. Their names must exceed the capacity of the decoding caches.
-func coldClocks(n int) int { return max(128, 1<<15/n) }
+// a cold decode cycles through. A full cache keeps a sample of them, so they must far exceed its capacity.
+func coldClocks(n int) int { return 1 << 18 / n }
 
 // loop returns a function that performs a workload on clocks of n entries, once per
 // key. The function returns a checksum of the results.

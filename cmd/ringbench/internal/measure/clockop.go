@@ -59,9 +59,9 @@ type clockTurn struct {
 	keptBytes []byte
 }
 
-// newClockWork decodes the operands of op, each with its own actor list. Package
-// vectorclock caches the equality of two lists, so only the first operation on two
-// clocks compares all names. That operation runs during the warm-up.
+// newClockWork decodes the operands of op. Package vectorclock shares equal actor lists, or
+// caches their equality, so at most the first operation on two clocks compares all names.
+// That operation runs during the warm-up.
 func newClockWork(op *clockOp, pairs []clockPair) (*clockWork, error) {
 	w := &clockWork{turns: make([]clockTurn, len(pairs))}
 	for i := range pairs {
