@@ -23,7 +23,9 @@
 // [membership.Cluster] that [membership.Start] returns in production.
 //
 // Every goroutine in a bubble must exit before the test ends. New stops its nodes and
-// their servers during cleanup; the test must stop anything else that it starts.
+// their servers during cleanup, which cancels the contexts of running handlers. The clock
+// stops with the test, so a handler that sleeps must watch its context. The test must stop
+// anything else that it starts.
 //
 // In Go 1.26, the race detector can crash in a bubble, with a ThreadSanitizer error or a
 // segmentation violation (https://go.dev/issue/78156). The flag -cpu=1 avoids that.
