@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -18,7 +18,7 @@ import (
 // A plan that the operator has reviewed must not be applied to a ring that has changed
 // since.
 func TestOperatorCommitRejectsStaleState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a")
@@ -63,7 +63,7 @@ func TestUnjoinedNodeReportsItselfBehind(t *testing.T) {
 }
 
 func TestOperatorListsMembersThatAreBehind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a, b := start(t, network, "a"), start(t, network, "b")

@@ -3,8 +3,8 @@ package membership_test
 import (
 	"net"
 	"testing"
-	"testing/synctest"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -39,7 +39,7 @@ func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified,
 // Members dial the address that a node advertises. With a wildcard address, each would
 // dial its own host.
 func TestWildcardListenerAdvertisesConcreteAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		c, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: ":7022", Cookie: cookie, Network: machine{network.Host("a")}})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -19,7 +20,7 @@ import (
 
 // Printing a Config or a Cluster by mistake must not reveal a cookie or a signing key.
 func TestSecretsAreNotPrinted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		public, private, _ := ed25519.GenerateKey(nil)

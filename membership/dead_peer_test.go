@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -13,7 +14,7 @@ import (
 // A busy node may find both a dead peer's last message and the link-down event in its
 // mailbox. It must not treat that message as evidence of a new link.
 func TestLastMessageOfDeadPeerIsNotNewLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network, cookie := transporttest.New(1), transport.NewCookie()
 		defer network.Close()
 		start := func(id string) *Cluster {

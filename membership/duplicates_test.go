@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/internal/longwork"
@@ -19,7 +19,7 @@ import (
 
 // In the JavaScript library, the ring points of one ID would map to two addresses.
 func TestDuplicateNodeIDIsRejected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a, b := start(t, network, "a"), start(t, network, "b", "a:7022")
@@ -53,7 +53,7 @@ func TestDuplicateNodeIDIsRejected(t *testing.T) {
 // The seed of a duplicate may be the very node whose ID it has, for example if both were
 // started with the same configuration.
 func TestDuplicateThatDialsOriginalReportsClash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a")
@@ -247,7 +247,7 @@ func TestRejectedProcessTakesOverAfterTheOriginal(t *testing.T) {
 
 // Both processes have the same seeds, so each dials the other.
 func TestStandaloneOriginalIsNotRejectedByItsDuplicate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		var processes []*membership.Cluster

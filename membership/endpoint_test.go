@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -32,7 +32,7 @@ func operator(t *testing.T, network *transporttest.Network, role transport.Role,
 }
 
 func TestOperatorCommands(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a, b := start(t, network, "a"), start(t, network, "b")
@@ -98,7 +98,7 @@ func TestJSONKeysStartInLowercase(t *testing.T) {
 }
 
 func TestObserversCannotMakeChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a")

@@ -14,7 +14,7 @@ import (
 // A round trip of 0 means that there was no reply. Like the clock of Windows, the fake clock
 // does not advance during a quick ping.
 func TestLinksReportAReplyWithinOneClockTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		life, stop := context.WithCancel(t.Context())
 		network := instantNetwork{make(chan net.Conn), life.Done(), stop}
 		a := testenv.Must(membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:1", Insecure: true, Network: network}))

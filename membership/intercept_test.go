@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -16,7 +16,7 @@ import (
 
 // The cluster converges and serves commands although its interceptor refuses everything.
 func TestInterceptorsSeeOnlyTheProgramsTraffic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var seen []string
 		record := func(side string, err error) transport.InterceptFunc {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -82,7 +82,7 @@ func TestPoolHealthNamesOverloadedServers(t *testing.T) {
 	for i, tt := range slices.Concat(tests, tests) {
 		chatty := i >= len(tests)
 		t.Run(fmt.Sprintf("%s/chatty=%t", tt.name, chatty), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				cluster := clustertest.New(t, 2, func(c *membership.Cluster) (*genserver.Server, error) {
 					return genserver.Start(c.Kernel(), "slow", serveSlowly(tt.how, chatty))
 				})

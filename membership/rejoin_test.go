@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -26,7 +25,7 @@ type site struct {
 
 func onSite(t *testing.T, test func(*site)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := &site{T: t, network: transporttest.New(1)}
 		t.Cleanup(func() { s.network.Close() })
 		test(s)

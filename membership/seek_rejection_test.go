@@ -3,16 +3,16 @@ package membership_test
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // A seed that shuts down closes the connections that it has accepted, as one with another cookie does.
 func TestOnlyLastingRejectionsBlameTheCookie(t *testing.T) {
 	for rejections, want := range map[int]bool{1: false, 1000: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			network := transporttest.New(1)
 			defer network.Close()
 			seed, err := network.Host("seed").Listen("seed:7022")

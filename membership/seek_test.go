@@ -8,15 +8,15 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func TestNodesWithSharedSeedsFormRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -43,7 +43,7 @@ func TestNodesWithSharedSeedsFormRing(t *testing.T) {
 
 // A removal must last, even if the removed node's configuration lists a member as a seed.
 func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a")
@@ -80,7 +80,7 @@ func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
 // A member whose seed is removed stays a member. It keeps dialing the seed's address, and
 // meets a node that takes the address over.
 func TestRemovingSeedKeepsOtherMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a")
@@ -123,7 +123,7 @@ func TestSeedWithoutPortIsRejected(t *testing.T) {
 // A node that leaves and then meets another resumes dialing its seeds. That is how
 // clusters that started separately merge.
 func TestSeedDialingResumesAfterLeaveAndMeet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := start(t, network, "a", "c:7022")
@@ -165,7 +165,7 @@ func (r routed) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // The first node of a cluster may have a seed address that it does not know to be its own.
 // It must not wait for another node there.
 func TestFirstNodeRecognizesItselfAsSeed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a, err := membership.Start(t.Context(), membership.Config{
@@ -191,7 +191,7 @@ func TestSeedWithOtherAdvertisedAddressIsNotMetRepeatedly(t *testing.T) {
 		{"a:7022", "b:7022"},
 		{"a:7022", "b:7022", "srv:nowhere.example"}, // resolved separately, and never found
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			network := transporttest.New(1)
 			defer network.Close()
 			var said record
@@ -243,7 +243,7 @@ func noDNS(t *testing.T) {
 // A member may move to another host and keep its advertised name. A new node at its old
 // seed address must be met, since no other member may know of it.
 func TestNewNodeAtOldSeedAddressIsMet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		a := named(t, network, "a", "x", io.Discard)

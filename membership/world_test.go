@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
@@ -46,7 +46,7 @@ func ringOnDisk(t *testing.T, n int, test func(*world)) {
 // and run the given servers.
 func bubble(t *testing.T, c clustertest.Config, n int, test func(*world), servers ...clustertest.StartFunc) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(&world{t, c.New(t, n, servers...)}) })
+	testenv.Bubble(t, func(t *testing.T) { test(&world{t, c.New(t, n, servers...)}) })
 }
 
 func noDisk(c *membership.Config) { c.Dir = "" }

@@ -2,16 +2,16 @@ package observe_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/observe"
 )
 
 func TestCollectorAndProbeOnAClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, 2)
 		web := c.AddClient("web")
 		admin, err := clusterhttp.New(web, clusterhttp.Config{Token: "the-token-of-this-test"})

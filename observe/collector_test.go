@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/observe"
@@ -97,7 +98,7 @@ func TestCollectorReportsTheNode(t *testing.T) {
 }
 
 func TestCollectorReportsBrokenPaths(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.Config{Node: func(c *membership.Config) { c.NoRelay = c.ID == "n4" }}.New(t, 4)
 		c.Network().Cut("n1", "n2")
 		c.Network().Cut("n1", "n4")

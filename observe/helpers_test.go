@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -17,7 +18,7 @@ const asyncDelay = 300 * time.Millisecond
 
 // withCluster runs f in a bubble with the nodes of startNodes.
 func withCluster(t *testing.T, f func(t *testing.T, n1, n2 *membership.Cluster), interceptors ...transport.Interceptor) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		n1, n2 := startNodes(t, interceptors...)
 		f(t, n1, n2)
 	})

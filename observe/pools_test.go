@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/observe"
@@ -133,7 +134,7 @@ func TestCollectorBoundsPoolLabels(t *testing.T) {
 // A rollout, a scale-down with Leave and the retirement of the pool must raise no metric that an alert watches.
 func TestRoutineOperationsOnAPoolFireNoAlert(t *testing.T) {
 	watched := append(alertingCounters(t), "pool_failing", "server_dead", "server_overloaded")
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, 3)
 		servers := make(map[string]*genserver.Server)
 		for _, n := range c.Nodes() {

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -69,7 +69,7 @@ func TestRoutineOperationsFireNoAlert(t *testing.T) {
 	for _, work := range []time.Duration{500 * time.Millisecond, 4 * time.Second} {
 		for name, store := range map[string]entity.Store{"memory": nil, "store": storetest.NewMemory()} {
 			t.Run(fmt.Sprint(name, "/", work), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { operateUnderLoad(t, store, work, counters) })
+				testenv.Bubble(t, func(t *testing.T) { operateUnderLoad(t, store, work, counters) })
 			})
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -17,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/observe"
 	"github.com/clusterluck/clusterluck/transport"
@@ -151,7 +151,7 @@ func TestCastIsLinked(t *testing.T) {
 	for _, node := range []string{"n1", "n2"} {
 		t.Run("to "+node, func(t *testing.T) {
 			r := newRecorder()
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				n1, _ := startNodes(t, observe.Tracing(r))
 				startServer(t, n1, "log")
 				if err := genserver.Cast(t.Context(), n1.Kernel(), "store@"+node, "forward", "log@n1"); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -26,7 +27,7 @@ type world struct {
 // bubble runs test in a synctest bubble, and then closes the nodes that it started. A leaked goroutine makes the bubble panic.
 func bubble(t *testing.T, test func(*world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		w := &world{t: t, net: transporttest.New(1), nodes: make(map[string]*transport.Kernel), events: make(map[string][]transport.Event)}
 		defer w.net.Close()
 		defer func() {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 func TestGatherWaitsForWokenCallers(t *testing.T) {
@@ -20,7 +22,7 @@ func TestGatherWaitsForWokenCallers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				var c callTable
 				defer c.fail(ErrClosed)
 				var replies replyBatch

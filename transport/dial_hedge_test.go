@@ -6,16 +6,16 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // withUnlinkedPair runs a test on the node a, which knows b and has not dialed it.
 func withUnlinkedPair(t *testing.T, wrap func(transport.Network) transport.Network, test func(*testing.T, *transporttest.Network, *transport.Kernel)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network, cookie := transporttest.New(1), transport.NewCookie()
 		defer network.Close()
 		start := func(id string) *transport.Kernel {

@@ -3,15 +3,15 @@ package transport_test
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func TestRetryKeptDialsBeyondMaxRetries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		var gaveUp atomic.Int32

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -24,7 +25,7 @@ func fill(s *outStreams, class streamClass) (last uint64) {
 func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
 	const waiters = 100
 	for _, class := range []streamClass{{slotRequestBody, false}, {slotRequestStream, true}, {slotReplyBody, false}, {slotReplyStream, false}} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			var s outStreams
 			var woken, opened, failed atomic.Int64
 			sid := fill(&s, class)
@@ -63,7 +64,7 @@ func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
 // A waiter that is woken and then cannot send must not leave the others asleep.
 func TestUnusedStreamSlotWakesTheNextWaiter(t *testing.T) {
 	const waiters = 10
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		l := new(link)
 		o := &outbox{link: l, fill: new(batch)}
 		o.window.left = 1

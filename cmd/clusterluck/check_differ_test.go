@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -15,7 +15,7 @@ import (
 // Both sides of a partition change the ring. From a client that reaches both, check must
 // report which member lacks which change, and since when.
 func TestCheckReportsDifferences(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		nodes := make(map[string]*membership.Cluster)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
@@ -197,16 +196,14 @@ func newSQLiteStore(t *testing.T, path string) entity.Store {
 }
 
 func TestOperatorNeedsOnlyTheSQLiteFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
+	testenv.Bubble(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "100% a#b.db")
 		newDesk(t, "sqlite:"+path).operate(newSQLiteStore(t, path))
 	})
 }
 
 func TestCheckWaitsForRenewalsBeyondAShortTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
+	testenv.Bubble(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "production.db")
 		d := newDesk(t, path+".copy")
 		new(mailer).start(d, "a", newSQLiteStore(t, path))
@@ -269,7 +266,6 @@ func TestDatabasePasswordStaysSecret(t *testing.T) {
 // Errors quote, escape, split and shorten their input.
 func TestMisplacedDatabaseURLShowsNoPartOfItsPassword(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 		path := filepath.Join(t.TempDir(), "shop.db")
 		d := newDesk(t, path)
 		new(mailer).start(d, "a", newSQLiteStore(t, path))

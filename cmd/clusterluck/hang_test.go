@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
@@ -43,7 +42,7 @@ func simulatedEnv(t *testing.T, network *transporttest.Network, args ...string) 
 // timeout.
 func TestNoCommandHangs(t *testing.T) {
 	const timeout = 100 * time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
 		l, err := network.Host("a").Listen("a:7022")
@@ -73,7 +72,7 @@ func TestNoCommandHangs(t *testing.T) {
 // An interrupted command must not wait for a graceful close, since the node that it watches
 // may be frozen.
 func TestInterruptDoesNotWaitForFrozenNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		_, network := simulatedNode(t)
 		session := simulatedEnv(t, network)
 		session.Stdin = strings.NewReader("events -f")
@@ -97,7 +96,7 @@ func TestInterruptDoesNotWaitForFrozenNode(t *testing.T) {
 // A node must be able to leave within the command's timeout even if all other members are
 // down.
 func TestLeaveDoesNotWaitForDownMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		a, network := simulatedNode(t)
 		if code := execute(t.Context(), simulatedEnv(t, network, "insert", "ghost", "ghost", "7022")); code != cli.ExitOK {
 			t.Fatalf("insert exits %d", code)

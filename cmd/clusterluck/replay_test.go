@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
@@ -41,7 +40,7 @@ func TestRecordedSessions(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.NewHome(t).Use(t)
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		o := &original{t: t, net: transporttest.New(1), nodes: make(map[string]*membership.Cluster), links: app.NewLinks()}
 		o.settle = func() { time.Sleep(5 * time.Second) } // costs nothing in a bubble
 		defer o.close()

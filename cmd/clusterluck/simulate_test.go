@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -25,7 +26,7 @@ func simulate(t *testing.T, test func(*testing.T)) {
 	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	stop()
 
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		loopback = network.Host("127.0.0.1")
 		t.Cleanup(func() {

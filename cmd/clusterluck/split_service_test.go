@@ -340,7 +340,6 @@ func TestCommandsOfASplitServiceOnSQLite(t *testing.T) {
 				}
 			}
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { elapse(time.Minute) }) // lets the hosts' timers end
 				path := filepath.Join(t.TempDir(), "shop.db")
 				newDesk(t, "sqlite:"+path).operateSplit(newSQLiteStore(t, path), situation)
 			})
@@ -351,7 +350,6 @@ func TestCommandsOfASplitServiceOnSQLite(t *testing.T) {
 // The web process lists the worker as a member that is down, but the worker still uses the store.
 func TestCommandsWhileTheWorkerIsCutOff(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		t.Cleanup(func() { elapse(time.Minute) })
 		path := filepath.Join(t.TempDir(), "shop.db")
 		s := &splitService{desk: newDesk(t, "sqlite:"+path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 		s.arrange([]splitRole{webRole, workerRole})
@@ -377,7 +375,6 @@ func TestCheckFindsUndeliverableMessagesInTheStore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: wrap(newSQLiteStore(t, path)), running: make(map[splitRole]*service.App)}
 				s.noNetwork = true
@@ -416,7 +413,6 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 	for name, refusing := range map[string][]string{"none in reach": {"web", "worker", "extra"}, "web in reach": {"worker", "extra"}} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 				for _, host := range refusing {
@@ -462,7 +458,6 @@ func TestOneReplicasViewMentionsTheSeparatedOnes(t *testing.T) {
 	for name, noNetwork := range map[string]bool{"connected": false, "separated": true} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 				s.noNetwork = noNetwork
@@ -485,7 +480,6 @@ func TestImportKeepsAnOperatorsDecisionThatOnlyTheStoreHas(t *testing.T) {
 	for _, decision := range []string{"pause", "resume"} {
 		t.Run(decision, func(t *testing.T) {
 			simulate(t, func(t *testing.T) {
-				t.Cleanup(func() { elapse(time.Minute) })
 				path := filepath.Join(t.TempDir(), "shop.db")
 				s := &splitService{desk: newDesk(t, path), store: newSQLiteStore(t, path), running: make(map[splitRole]*service.App)}
 				s.start(workerRole)

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
@@ -34,7 +34,7 @@ func TestSQLiteCopiesAReadOnlySource(t *testing.T) {
 
 	for name, path := range map[string]string{"live": live, "backup": backup} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				from, err := open(t, path)
 				must(t, err)
 				wantUnsealedCopy(t, from)
@@ -53,7 +53,7 @@ func wantUnsealedCopy(t *testing.T, from entity.Store) {
 }
 
 func TestSQLiteCopyFailsBesideAnOpenEnqueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		from, db := openSQLite(t, newFile(t))
 		tx, err := db.Begin()
 		must(t, err)

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 )
 
@@ -54,7 +54,7 @@ func TestSQLiteStatusMigrationLosesNothing(t *testing.T) {
 }
 
 func TestSQLiteReportsAnEnqueueThatNoHostReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db, err := sql.Open("sqlite", newFile(t))
 		must(t, err)
 		defer db.Close()

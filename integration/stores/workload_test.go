@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -55,7 +54,7 @@ type workload struct {
 // run executes the workload on a fake clock, and returns the result of checking its history.
 func (w *workload) run(t *testing.T) (err error) {
 	w.history.reruns = w.methods
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		w.stop = map[string]context.CancelFunc{}
 		c := clustertest.Config{Seed: w.seed}.New(t, hosts, func(node *membership.Cluster) (*genserver.Server, error) {
 			return w.startHost(t.Context(), node)

@@ -1,6 +1,6 @@
 // Package testenv isolates tests from the user's settings. It also lets a test choose
-// its size, measure memory, wait for another process, and declare that it skips under
-// the race detector. Only test files may import it.
+// its size, measure memory, wait for another process or for its own sleeping goroutines,
+// and declare that it skips under the race detector. Only test files may import it.
 //
 // Importing it adds the -long flag to the test binary:
 //

@@ -254,7 +254,7 @@ func TestCheckInit(t *testing.T) {
 }
 
 // checkTests finds skipped tests and tests that sleep in real time. It allows a
-// sleep inside synctest.Test, and a skip that depends on -short or -long.
+// sleep inside synctest.Test or testenv.Bubble, and a skip that depends on -short or -long.
 func checkTests(repo *tree) []string {
 	var findings []string
 	for _, s := range repo.sources {
@@ -281,7 +281,7 @@ func checkTests(repo *tree) []string {
 				}
 			case name == "Sleep" && clock != "" && isName(sel.X, clock):
 				findings = append(findings, s.at(call.Pos(), "time.Sleep: pass the time, or use synctest.Test"))
-			case name == "Test" && bubble != "" && isName(sel.X, bubble):
+			case name == "Test" && bubble != "" && isName(sel.X, bubble), name == "Bubble" && isName(sel.X, "testenv"):
 				return false
 			}
 			return true

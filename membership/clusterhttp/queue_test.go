@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -54,7 +54,7 @@ func (s *listedStore) Pending(ctx context.Context, kind string, limit int) ([]en
 
 // withMail runs the kind mail on the second of two nodes, with a postponed message and a newer parked one.
 func withMail(t *testing.T, test func(*testing.T, *clustertest.Cluster, *listedStore)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c, store := clustertest.New(t, 2), &listedStore{Memory: storetest.NewMemory()}
 		post := entity.Method[int, int]{Kind: "mail", Name: "post"}
 		send := entity.Method[string, int]{Kind: "mail", Name: "send"}

@@ -3,9 +3,9 @@ package clusterhttp_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
@@ -13,7 +13,7 @@ import (
 
 // Each of two brief disagreements gets a grace period, even if every probe falls into one.
 func TestGraceIsIndependentOfProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, 4)
 		h, err := clusterhttp.New(c.Node("n1"), clusterhttp.Config{LoopbackOnly: true})
 		if err != nil {
@@ -35,7 +35,7 @@ func TestGraceIsIndependentOfProbes(t *testing.T) {
 // The grace period starts with the disagreement, not with the first probe that sees it, and
 // further changes do not extend it.
 func TestGraceEndsWithoutProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// With this profile, each hung member is still live when the next one hangs.
 		c := clustertest.Config{Node: func(c *membership.Config) { c.Profile = membership.WAN }}.New(t, 9)
 		h, err := clusterhttp.New(c.Node("n1"), clusterhttp.Config{LoopbackOnly: true})

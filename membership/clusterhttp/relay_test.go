@@ -5,16 +5,16 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
 func TestPageShowsBrokenPaths(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.Config{Node: func(c *membership.Config) { c.NoRelay = c.ID == "n4" }}.New(t, 4)
 		c.Network().Cut("n1", "n2")
 		c.Network().Cut("n1", "n4")

@@ -7,16 +7,16 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
 // HTTP/2 resets a stream at its write deadline, even if no write is in progress.
 func TestIdleStreamSurvivesOverHTTP2(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, 1)
 		h, err := clusterhttp.New(c.Nodes()[0], clusterhttp.Config{GuardedByCaller: true})
 		if err != nil {
@@ -53,7 +53,7 @@ func TestIdleStreamSurvivesOverHTTP2(t *testing.T) {
 
 // A client reuses the connection after the header of a reply to HEAD, so the handler must return.
 func TestHeadReturnsOnEveryRoute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		h, err := clusterhttp.New(clustertest.New(t, 1).Nodes()[0], clusterhttp.Config{GuardedByCaller: true})
 		if err != nil {
 			t.Fatal(err)

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -123,7 +122,7 @@ type boards struct {
 }
 
 func withBoards(t *testing.T, test func(*testing.T, *boards)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b := &boards{
 			Cluster: clustertest.New(t, 3), t: t, store: storetest.NewMemory(),
 			hosts: make(map[string]*entity.Host), broken: make(map[string]*atomic.Bool),
@@ -416,7 +415,7 @@ func (p page) viewedBy(c *clustertest.Cluster, viewers int, period time.Duration
 func TestOpenPagesAddBoundedLoad(t *testing.T) {
 	const period = 10 * time.Second
 	members := testenv.Size(12, 40, 200)
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, members)
 		for _, n := range c.Nodes() {
 			n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "board"} }})

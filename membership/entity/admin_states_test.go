@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -318,7 +317,7 @@ func TestJSONIsConvertedByTheKindsTypes(t *testing.T) {
 }
 
 func TestGatewayOfAnEarlierReleaseIsNamed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// A gateway without any handler stands for that of a release which lacks the command.
 		node := clustertest.New(t, 1).Node("n1")
 		server, err := genserver.Start(node.Kernel(), "$entities:admin", func(context.Context, *genserver.Server) error { return nil })

@@ -6,16 +6,16 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
 func TestCopyKeepsStatusesAndErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		ctx := t.Context()
 		from, to := filledStore(t, 4), storetest.NewMemory()
 		time.Sleep(time.Hour)

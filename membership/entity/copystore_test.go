@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
@@ -132,7 +132,7 @@ func TestInterruptedCopyIsRefusedAndRepeatable(t *testing.T) {
 	})
 }
 
-func TestCopyStoreNamesMistakes(t *testing.T) { synctest.Test(t, testCopyStoreNamesMistakes) }
+func TestCopyStoreNamesMistakes(t *testing.T) { testenv.Bubble(t, testCopyStoreNamesMistakes) }
 
 func testCopyStoreNamesMistakes(t *testing.T) {
 	running, identified, sealed := filledStore(t, 1), filledStore(t, 1), filledStore(t, 1)

@@ -4,9 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -23,7 +23,7 @@ func TestCrashOfAnEntityIsLoggedOnce(t *testing.T) {
 
 	for name, k := range map[string]entity.Kind[int]{"method": inMethod, "Init": inInit} {
 		for _, hasLogger := range []bool{true, false} {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				var log sharedLog
 				logger := slog.New(slog.NewTextHandler(&log, nil))
 				defer slog.SetDefault(slog.Default())

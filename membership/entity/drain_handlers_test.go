@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -45,7 +44,7 @@ type shop struct {
 
 // withShop runs test on the nodes n1 to n3 with the named hosts.
 func withShop(t *testing.T, prices mode, hosts []string, test func(*testing.T, *shop)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := &shop{Cluster: clustertest.Config{}.New(t, 3), t: t, store: storetest.NewMemory(), prices: prices, hosts: make(map[string]*entity.Host)}
 		s.readPrice.Store(new(viewPrice))
 		s.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond})

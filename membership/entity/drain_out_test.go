@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -115,7 +115,7 @@ func TestOperatorsDrainOfTheHostsContinuesAfterItsDeadline(t *testing.T) {
 
 // An evicted node keeps its states, so it is not safe to stop.
 func TestOperatorsDrainOfAnEvictedNodeReportsItsStates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := &fixture{t: t, hosts: make(map[string]*entity.Host)}
 		f.kind = entity.Kind[tally]{
 			Name: "tally", Init: func(_ context.Context, e *entity.Entity[tally]) error { f.register(e); return nil },

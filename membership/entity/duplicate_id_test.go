@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -19,7 +19,7 @@ func TestProcessThatLosesItsIDHostsNothing(t *testing.T) {
 	visit := entity.Method[struct{}, string]{Kind: "place", Name: "visit"} // replies with the host's address
 	for _, mode := range []mode{memoryMode, storeMode} {
 		t.Run(string(mode), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				cluster := clustertest.Config{Node: func(c *membership.Config) {
 					c.Dir = ""
 					if c.ID == "twin" {

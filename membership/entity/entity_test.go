@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
@@ -263,7 +264,7 @@ func TestTimersRunAsUpdatesAndDoNotPreventIdling(t *testing.T) {
 
 func TestUnencodableStateIsRefused(t *testing.T) {
 	type state struct{ V any }
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		h, err := entity.Start(t.Context(), clustertest.New(t, 1).Node("n1"), entity.Kind[state]{
 			Name: "k", Init: func(_ context.Context, e *entity.Entity[state]) error {
 				entity.Update(e, "set", func(_ context.Context, s *state, i int) (bool, error) {

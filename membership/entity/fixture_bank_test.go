@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -65,21 +65,12 @@ type bank struct {
 // withBank runs test on n hosts, named from n1. The handlers of k are added to the standard ones.
 // With storeMode the hosts share a new faultyStore; memoryMode leaves k.Store as it is.
 func withBank(t *testing.T, n int, m mode, k entity.Kind[account], test func(t *testing.T, b *bank)) {
-	synctest.Test(t, func(t *testing.T) {
-		// A test that stops early can leave handlers asleep. The bubble would then panic, and end all other tests.
-		t.Cleanup(func() {
-			if t.Failed() {
-				elapse(time.Hour)
-			}
-		})
-
+	testenv.Bubble(t, func(t *testing.T) {
 		b := &bank{t: t, kind: k, hosts: make(map[string]*entity.Host)}
 		b.kind.Name, b.kind.Handlers = "account", append(b.handlers(), k.Handlers...)
 		if m == storeMode {
 			b.store = newFaultyStore()
 			b.kind.Store = b.store
-			// A host checks its store at random times, and a delayed commit outlasts its node.
-			t.Cleanup(func() { elapse(b.store.delay) })
 		}
 
 		b.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, n)
@@ -333,4 +324,18 @@ func (b *bank) resume() {
 	if err := b.operator("n1").Resume(b.within(time.Minute), "account"); err != nil {
 		b.t.Fatal(err)
 	}
+}
+
+// A test can end at any moment of a retry, and so while the handler sleeps. That must not panic.
+func TestBankOutlastsASleepingHandler(t *testing.T) {
+	withBanks(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		started := make(chan struct{})
+		b.onDeposit.Store(new(func(*accountTx) error {
+			close(started)
+			elapse(time.Millisecond)
+			return nil
+		}))
+		b.flood("src", "a", 1)
+		<-started
+	})
 }

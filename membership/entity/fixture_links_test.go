@@ -213,7 +213,6 @@ func withLinks(t *testing.T, path queuePath, m model, n int, k entity.Kind[tally
 	config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&lf.log, nil)) }}
 	withCluster(t, config, m, 0, k, func(t *testing.T, f *fixture) {
 		lf.fixture = f
-		defer elapse(time.Minute) // lets the operations in a blackhole time out
 		defer func() {
 			for _, l := range lf.links {
 				l.fault.Store(nil)

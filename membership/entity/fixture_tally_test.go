@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -96,7 +97,7 @@ func forVariants(t *testing.T, variants []variant, k entity.Kind[tally], test fu
 
 // withCluster is withFixture for the given model, on a cluster with the given configuration.
 func withCluster(t *testing.T, c clustertest.Config, m model, n int, k entity.Kind[tally], test func(t *testing.T, f *fixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := &fixture{t: t, kind: k, model: m, hosts: make(map[string]*entity.Host)}
 		f.kind.Name = "tally"
 		if m == methodModel {

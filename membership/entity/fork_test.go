@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -34,7 +34,7 @@ func TestStatesSurviveAnEviction(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				f := &fixture{t: t, hosts: make(map[string]*entity.Host)}
 				f.kind = entity.Kind[tally]{
 					Name: "tally", Merge: func(here *tally, arrived tally) { here.N = max(here.N, arrived.N) },

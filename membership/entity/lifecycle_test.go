@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -249,7 +250,7 @@ func TestDormantAfterCallCatchesAReadThatWrites(t *testing.T) {
 // that no call can load.
 func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
 	type state struct{ Err error }
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		h, err := entity.Start(t.Context(), clustertest.New(t, 1).Node("n1"), entity.Kind[state]{
 			Name: "k", DormantAfterCall: true, Init: func(_ context.Context, e *entity.Entity[state]) error {
 				entity.Update(e, "set", func(_ context.Context, s *state, fail bool) (bool, error) {

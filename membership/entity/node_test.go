@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -70,7 +69,7 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 		t.Skip("too slow for -short")
 	}
 	n, kinds := testenv.Size(12, 64, 64), testenv.Size(3, 10, 10)
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// Count the requests by which hosts find out that a handoff is complete.
 		var calls atomic.Int64
 		count := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
@@ -110,7 +109,7 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 }
 
 func TestNodeHostsManyKinds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		cluster := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Meta = "", map[string]string{"version": strings.Repeat("v", 100)} }}.New(t, 2)
 		first, second := startKinds(t, cluster.Node("n1"), 64), startKinds(t, cluster.Node("n2"), 64)
 		incKinds(t, first, 4, 1)

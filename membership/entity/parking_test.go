@@ -11,9 +11,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -218,7 +218,7 @@ func TestStartWarnsOfAStoreThatIgnoresMarks(t *testing.T) {
 		"without marks":  {func(m *storetest.Memory) entity.LeaseStore { return unmarkedStore{m, m} }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				var log sharedLog
 				config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }}
 				k := slowAccounts(new(atomic.Int64))

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -42,7 +43,7 @@ func setTimer(kind string) entity.Method[time.Duration, bool] {
 
 // withTimers runs test on an idle cluster. Only the first withHandlers kinds have handlers.
 func withTimers(t *testing.T, s *faultyStore, withHandlers int, test func(*testing.T, *timerCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := &timerCluster{t: t, store: s, hosts: make(map[string][]*entity.Host)}
 		c.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, timerNodes)
 		for i := range timerKinds {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -37,7 +36,7 @@ func TestStatementsOfReplicas(t *testing.T) {
 		for _, network := range networks {
 			limit := limits[network]
 			t.Run(tt.name+","+network, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				testenv.Bubble(t, func(t *testing.T) {
 					s := newReplicaSchedule(t, 1, network)
 					for range 3 {
 						s.join()

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -54,7 +54,7 @@ func (j *lineLog) take(word string) []string {
 // withDeployment runs test on two nodes that host nothing yet.
 func withDeployment(t *testing.T, m mode, test func(*testing.T, *deployment)) {
 	t.Run(string(m), func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			d := &deployment{t: t}
 			if m == storeMode {
 				d.store = storetest.NewMemory()

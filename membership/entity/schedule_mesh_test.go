@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -34,7 +33,7 @@ func TestSchedulesAcrossTheMeshLimit(t *testing.T) {
 		v := scheduleVariants[seed%uint64(len(scheduleVariants))]
 		t.Run(fmt.Sprintf("%s,%s,seed=%d", v.model, v.mode, seed), func(t *testing.T) {
 			randomtest.Fix(t, seed)
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				s := newSchedule(t, seed, v)
 				s.mesh = &meshSwing{s: s}
 				s.hasLongJob = false // hours of a large cluster are too costly

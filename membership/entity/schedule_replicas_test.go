@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -87,7 +86,7 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 					t.Logf("replay: go test ./membership/entity -run SchedulesWithoutFaults -schedule %d -queue %s -count 20", seed, pathOf(t, seed))
 				}
 			})
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				s := newReplicaSchedule(t, seed, shape.network)
 				s.path = pathOf(t, seed)
 				s.run(shape.replicas)
@@ -100,7 +99,7 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 
 // Two replicas that cannot be dialed lose their relay, and declare each other down while both run.
 func TestUndialableReplicasRunEachHandlerOnceWithoutTheirRelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := newReplicaSchedule(t, 1, "connected")
 		s.join()
 		for _, host := range []string{"h2", "h3"} {

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -118,7 +117,7 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 		v := scheduleVariants[seed%uint64(len(scheduleVariants))]
 		t.Run(fmt.Sprintf("%s,%s,seed=%d", v.model, v.mode, seed), func(t *testing.T) {
 			randomtest.Fix(t, seed)
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				s := newSchedule(t, seed, v)
 				s.run()
 				s.count("schedules")
@@ -220,8 +219,6 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	s.seedRestarts = seeds[0] != "n1:7022"
 	s.delay = []time.Duration{0, 5 * ms, 60 * ms}[r.IntN(3)]
 	disks := r.IntN(4) == 0
-	// Time stops with the test, so the commits and handlers that outlive the nodes must end before.
-	t.Cleanup(func() { elapse(time.Second) })
 	s.cluster = clustertest.Config{Seed: seed, Node: func(c *membership.Config) {
 		if c.Join = seeds; c.ID == "n1" || c.ID == "h1" && len(s.nodes) == 0 {
 			c.Join = []string{"n1:7022"}

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -267,7 +266,6 @@ func TestDistantStoreKeepsTheSlotsBusy(t *testing.T) {
 		var j journal
 		b.onDeposit.Store(j.hook(80*time.Millisecond, nil))
 		b.enqueueEach(1, b.keysOwnedBy("n1", "k", limit*(rounds+10))...)
-		defer elapse(time.Minute)
 		elapse(time.Second) // the host learns both durations
 		before := len(j.all())
 		elapse(rounds * 80 * time.Millisecond)
@@ -373,7 +371,7 @@ func TestAdapterIsReportedOnce(t *testing.T) {
 		"is a wrapper":  struct{ *storetest.Memory }{storetest.NewMemory()},
 		"no LeaseStore": claimOnlyStore{storetest.NewMemory()},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			var log sharedLog
 			config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }}
 			k := slowAccounts(new(atomic.Int64))
@@ -493,7 +491,6 @@ func TestOldRowsOfIdleKeysStartBesideManyBacklogs(t *testing.T) {
 		s := b.store.link()
 		s.latency.Store(int64(20 * time.Millisecond))
 		b.restart("n1", s)
-		defer elapse(2 * time.Minute) // the running handlers end
 		defer b.Kill("n1")
 		j.await(t, len(busy)+len(idle), time.Minute)
 		runs := j.all()
@@ -526,7 +523,6 @@ func TestDropReportsAnUnreachableOwner(t *testing.T) {
 
 func TestRunningWorkHasNoAgeInEitherMode(t *testing.T) {
 	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		defer elapse(3 * time.Minute) // the handlers end
 		slow := new(journal).hook(55*time.Second, nil)
 		b.onDeposit.Store(slow)
 		b.onAlarm.Store(slow)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -91,7 +92,7 @@ func TestDiscardedStatesAreLoggedWithTheCause(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		logger := slog.New(slog.NewTextHandler(&log, nil))
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			f := &fixture{t: t, hosts: make(map[string]*entity.Host)}
 			f.kind = entity.Kind[tally]{Name: "tally", Init: func(_ context.Context, e *entity.Entity[tally]) error { f.register(e); return nil }}
 			f.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Logger = logger }}.New(t, 2)

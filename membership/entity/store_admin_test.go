@@ -5,7 +5,6 @@ import (
 	"errors"
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -144,7 +143,7 @@ func TestStoreAdminStopsAMessageThatAReplicaHasTaken(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				s := newReplicaSchedule(t, 1, "declared")
 				s.join()
 				ctx, direct := t.Context(), entity.StoreAdmin{Store: s.store}
@@ -179,7 +178,7 @@ func TestStoreAdminDropEndsTheBatchesOfAnAlarm(t *testing.T) {
 	for _, network := range []string{"connected", "declared"} {
 		for _, batch := range []time.Duration{0, 10 * time.Millisecond, 300 * time.Millisecond, 4 * time.Second} {
 			t.Run(network+"/"+batch.String(), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				testenv.Bubble(t, func(t *testing.T) {
 					s := newReplicaSchedule(t, 1, network)
 					s.join()
 					s.join()
@@ -211,7 +210,7 @@ func TestStoreAdminDropEndsTheBatchesOfAnAlarm(t *testing.T) {
 
 // A replica takes any change of the pause for a recall, and an idle one notices it only with its next message.
 func TestRecallDelaysNoNewMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := newReplicaSchedule(t, 1, "connected")
 		s.join()
 		elapse(noticeTime)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
@@ -209,7 +209,7 @@ func TestCopyStoreSealsItsSource(t *testing.T) {
 // copy succeed, with CopyStats.Unsealed.
 func TestCopyStoreReportsASourceThatItCannotSeal(t *testing.T) {
 	for refusals, unsealed := range map[int]bool{1: false, 100: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			from, swaps := &faultyStore{Memory: filledStore(t, 1)}, 0
 			from.before(opSwap, func(context.Context, storeOp) error {
 				swaps++

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -35,7 +35,6 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 		t.Run(tt.latency.String(), func(t *testing.T) {
 			k := entity.Kind[account]{StoreTimeout: tt.storeTimeout, Timeout: 20 * tt.latency, MaxAttempts: 3}
 			withBank(t, 0, storeMode, k, func(t *testing.T, b *bank) {
-				defer elapse(10 * tt.latency) // a write outlasts its host
 				b.kind.Store = newSlowStore(tt.latency)
 				b.start(b.Add("n1"))
 				for _, id := range []string{"n2", "n3"} {
@@ -87,7 +86,6 @@ func TestSlowStoreServesCallsMessagesAndAlarms(t *testing.T) {
 
 func TestStoreBeyondItsTimeoutNamesTheSetting(t *testing.T) {
 	withBank(t, 1, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		defer elapse(time.Hour)
 		s := newSlowStore(0)
 		b.restart("n1", s)
 		s.latency.Store(int64(100 * time.Second))
@@ -108,7 +106,7 @@ func TestStoreBeyondItsTimeoutNamesTheSetting(t *testing.T) {
 }
 
 func TestCopyToASlowStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := entity.CopyConfig{From: filledStore(t, 3), To: newSlowStore(10 * time.Minute)}
 		if _, err := entity.CopyStore(t.Context(), c); err == nil || !strings.Contains(err.Error(), "CopyConfig.StoreTimeout") {
 			t.Errorf("got error %v, want the name of the setting", err)

@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/service"
@@ -31,7 +31,7 @@ func TestDeploymentEvictsPodsThatWereLostInTurn(t *testing.T) {
 		}
 		var log strings.Builder
 		logger := slog.New(slog.NewTextHandler(&log, nil))
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			pods := clustertest.Config{Node: func(c *membership.Config) {
 				c.Dir, c.Eviction, c.ForgetAfter, c.Logger = "", shipped.Node.Eviction, shipped.Node.ForgetAfter, logger
 			}}.New(t, 3)

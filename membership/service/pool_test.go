@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/service"
@@ -31,7 +32,7 @@ func TestRunDrainsPoolsBeforeEntities(t *testing.T) {
 			return *tx.State, nil
 		}),
 	}}
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network, cookie := transporttest.New(1), transport.NewCookie()
 		defer network.Close()
 		network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond, DelayMax: 5 * time.Millisecond})

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -41,7 +40,7 @@ func TestServersUnderFaults(t *testing.T) {
 	for seed := range n {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				net := transporttest.New(seed)
 				defer net.Close()
 				inWorld(t, net, func(w *world) {

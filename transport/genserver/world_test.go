@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -29,7 +30,7 @@ type world struct {
 // bubble runs test in a synctest bubble, with nodes a and b that know each other's address. A leaked goroutine fails the test.
 func bubble(t *testing.T, test func(w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		net := transporttest.New(1)
 		defer net.Close()
 		inWorld(t, net, test)

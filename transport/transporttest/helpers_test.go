@@ -7,9 +7,9 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -40,7 +40,7 @@ func connect(t *testing.T, n *transporttest.Network, a, b string) (dialed, accep
 func both(t *testing.T, test func(t *testing.T, n *transporttest.Network)) {
 	t.Helper()
 	t.Run("clock=bubble", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			n := transporttest.New(1)
 			defer n.Close()
 			test(t, n)

@@ -7,14 +7,14 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 func TestStoreTimeoutExtendsTheLimitOfABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := sql.OpenDB(slowCommits{delay: 10 * time.Minute})
 		defer db.Close()
 		e := &engine{dialect: vitessDialect("MULTI"), db: db, fill: strings.Clone}

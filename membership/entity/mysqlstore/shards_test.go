@@ -4,8 +4,9 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // offlineShards returns shards that have no database, and so must not be probed.
@@ -31,7 +32,7 @@ func TestPollsOmitOnlyAShardThatIsDown(t *testing.T) {
 		{"a silent shard delays one poll", 0, silent, []string{"a"}, 0},
 		{"a silent gateway is no shard's fault", silent, silent, nil, time.Minute},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			m := offlineShards([]idRange{{name: "a"}, {name: "b"}})
 			delays := map[string]time.Duration{"a": tt.a, "b": tt.b}
 			var began time.Time

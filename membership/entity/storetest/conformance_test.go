@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -17,7 +16,7 @@ import (
 func TestMemoryConforms(t *testing.T) {
 	for _, c := range checks {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				if err := c.run(t.Context(), NewMemory()); err != nil {
 					t.Error(err)
 				}
@@ -58,7 +57,7 @@ func TestConformanceRejectsBrokenStores(t *testing.T) {
 	}
 	for fault, want := range rejectedBy {
 		t.Run(fault, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				rejected := false
 				for _, c := range checks {
 					if want != "" && c.name != want {

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -27,7 +27,7 @@ func TestInterruptionsExposeTornCommits(t *testing.T) {
 		"acknowledges a lost request":  "wrong outcome",
 	} {
 		t.Run(fault, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				direct := &fragile{Memory: NewMemory(), fault: fault}
 				wantVerdict(t, checkInterruptedCommits(t.Context(), direct), want)
 
@@ -39,7 +39,7 @@ func TestInterruptionsExposeTornCommits(t *testing.T) {
 }
 
 func TestInterruptionsMustHaveAnEffect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		wantVerdict(t, checkBrokenConnections(t.Context(), NewMemory(), func() {}), "no commit has failed")
 	})
 }
@@ -121,7 +121,7 @@ func (f *fragile) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
 }
 
 func TestOverlappingReadsExposeSharedResults(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// Reads of small states are too short for this fault.
 		wantVerdict(t, checkFreshReads(t.Context(), &sharing{Store: NewMemory()}), "")
 		wantVerdict(t, checkOverlappingReads(t.Context(), &sharing{Store: NewMemory()}), "after an acknowledged write")

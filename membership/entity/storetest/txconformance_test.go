@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -42,7 +42,7 @@ func TestConformanceRejectsBrokenTxStores(t *testing.T) {
 		"ends a scan after a page":     "Scan",
 	} {
 		t.Run(fault, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				for _, c := range checks {
 					if want != "" && c.name != want {
 						continue
@@ -57,7 +57,7 @@ func TestConformanceRejectsBrokenTxStores(t *testing.T) {
 }
 
 func TestMemoryBacksOffToAnHour(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := newScript(t.Context(), NewMemory())
 		s.alarm("key", past)
 		for want := time.Second; time.Since(time.Date(2000, 1, 4, 0, 0, 0, 0, time.UTC)) < 0; want = min(2*want, time.Hour) {

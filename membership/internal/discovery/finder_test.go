@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 )
 
@@ -84,7 +84,7 @@ func (n *names) LookupSRV(ctx context.Context, service, proto, name string) (str
 // bubble runs a test in a synctest bubble with a finder over names.
 func bubble(t *testing.T, c discovery.Config, n map[string][]string, test func(*testing.T, *discovery.Finder, *names)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		r := &names{records: n}
 		c.Resolver = r
 		if c.Rand == nil {

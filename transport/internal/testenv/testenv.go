@@ -1,5 +1,5 @@
-// Package testenv lets a test choose its size and declare that it skips under
-// the race detector. Only test files may import it.
+// Package testenv lets a test choose its size, wait for its own sleeping goroutines,
+// and declare that it skips under the race detector. Only test files may import it.
 //
 // Importing it adds the -long flag to the test binary:
 //

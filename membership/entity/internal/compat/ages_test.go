@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -32,7 +32,7 @@ func (q fakeQueue) Upcoming(_ context.Context, query store.QueueQuery) (entries 
 }
 
 func TestBacklogOmitsRowsThatWaitOnPurpose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		now := time.Now()
 		hourAgo := now.Add(-time.Hour)
 		failing := store.Message{Method: "m", Created: now.Add(-time.Minute), Due: now, Attempts: 3}

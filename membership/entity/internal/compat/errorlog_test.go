@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -36,7 +36,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestErrorLogIsBoundedAndKeepsItsFirstRows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		const capacity = errorRecords * errorsPerRecord
 		b := make(mapBackend)
 		log := ErrorLog{Records: b, Client: store.NewClient(b)}

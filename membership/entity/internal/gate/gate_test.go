@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/gate"
 )
 
@@ -21,7 +22,7 @@ type fixture struct {
 }
 
 func withGate(t *testing.T, c gate.Config, test func(f *fixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := &fixture{t: t, granted: make(map[uint64]<-chan struct{})}
 		c.Busy = func(string) bool { return f.busy.Load() }
 		f.Gate = gate.New(c)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -85,7 +86,7 @@ func TestBatchSizes(t *testing.T) {
 		{"stalled batches are bypassed, up to the limit", numbers(8), 1, 150 * ms, 2000 * ms, []int{1, 1, 1, 1, 4}, 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				db := &fakeDB{latency: tt.latency}
 				if err := errors.Join(swapAll(NewBatcher(4, db.open), tt.keys, tt.size, tt.interval)...); err != nil {
 					t.Error(err)
@@ -99,7 +100,7 @@ func TestBatchSizes(t *testing.T) {
 }
 
 func TestRepeatedWritesTravelAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &fakeDB{latency: time.Millisecond, apply: func(batch []*Write) {
 			for _, w := range batch {
 				if len(batch) > 1 {
@@ -127,7 +128,7 @@ func TestOutcomeOfAbandonedWrites(t *testing.T) {
 		{"no reply", 0, time.Minute, time.Hour, writeTimeout, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				db := &fakeDB{connect: tt.connect, latency: tt.latency}
 				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
 				defer cancel()
@@ -151,7 +152,7 @@ func TestOutcomeOfAbandonedWrites(t *testing.T) {
 
 // A write on a silent connection has no result for many minutes.
 func TestHungBatchesDoNotStopWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &fakeDB{latency: time.Hour}
 		swapAll(NewBatcher(1, db.open), numbers(10), 1, hangAfter+time.Second)
 		time.Sleep(2 * time.Hour)
@@ -164,7 +165,7 @@ func TestHungBatchesDoNotStopWrites(t *testing.T) {
 }
 
 func TestPostponedWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		locked := errors.New("locked")
 		db := &fakeDB{apply: func(batch []*Write) {
 			for _, w := range batch {
@@ -187,7 +188,7 @@ func TestPostponedWrite(t *testing.T) {
 }
 
 func TestShortDeadlineNamesTheEarlierFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b := NewBatcher(1, func(context.Context, bool) (SendFunc, error) {
 			time.Sleep(time.Second)
 			return nil, errors.New("connection refused")
@@ -204,7 +205,7 @@ func TestShortDeadlineNamesTheEarlierFailure(t *testing.T) {
 }
 
 func TestSlowConnectionIsCanceledOnlyOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &fakeDB{connect: firstOpenLimit + time.Second}
 		b := NewBatcher(1, db.open)
 		for _, want := range []time.Duration{firstOpenLimit + db.connect, db.connect, db.connect} {

@@ -2,14 +2,15 @@ package sqlbase
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Over a slow link, a prepared statement takes one round trip, and its first use on a connection takes
 // two. If the former lowered the limit, the latter would cost each new connection in turn.
 func TestPatienceRemembersTheSlowestStatement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		var p patience
 		p.observe(5 * time.Second)
 		for range 20 {
@@ -23,7 +24,7 @@ func TestPatienceRemembersTheSlowestStatement(t *testing.T) {
 }
 
 func TestPatienceOutlastsTheSlowestStatement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		const usual = 3 * time.Second
 		var p patience
 		p.observe(20 * time.Second)
@@ -41,7 +42,7 @@ func TestPatienceOutlastsTheSlowestStatement(t *testing.T) {
 }
 
 func TestPatienceFollowsSlowStatements(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		const s = time.Second
 		var p patience
 		for i, step := range []struct{ pause, took, want time.Duration }{

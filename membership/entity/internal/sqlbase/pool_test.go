@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -82,7 +82,7 @@ func (c *fakeConn) Close() error {
 const poolConns = 8
 
 func withPool(t *testing.T, test func(*testing.T, *fakeServer, *Pool)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := new(fakeServer)
 		db := sql.OpenDB(s)
 		db.SetMaxIdleConns(4 * poolConns)

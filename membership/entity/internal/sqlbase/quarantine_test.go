@@ -10,9 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -63,7 +63,7 @@ func TestLockDelaysOnlyTheWritesThatNeedIt(t *testing.T) {
 		"a narrow gap":             {needs: func(c *entity.Commit) bool { return strings.HasSuffix(c.Key, "50") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				db.until = time.Now().Add(held)
 				b, r := NewBatcher(4, db.open), rand.New(rand.NewPCG(1, 2))
 				var failed, late atomic.Int64
@@ -95,7 +95,7 @@ func TestLockDelaysOnlyTheWritesThatNeedIt(t *testing.T) {
 }
 
 func TestBlockedWriteFailsWithoutEffect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &lockedDB{needs: func(*entity.Commit) bool { return true }, until: time.Now().Add(time.Hour)}
 		_, err := NewBatcher(4, db.open).Swap(t.Context(), "kind", "key", 1, nil)
 		if !errors.Is(err, entity.ErrStore) || !strings.Contains(err.Error(), "a lock on the table t") {
@@ -106,7 +106,7 @@ func TestBlockedWriteFailsWithoutEffect(t *testing.T) {
 
 // The quarantine sends few of its writes, and the others can outlast the sighting of the lock.
 func TestUnsentWriteNamesTheLockThatHeldIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &lockedDB{needs: func(*entity.Commit) bool { return true }, until: time.Now().Add(time.Hour)}
 		for i, err := range swapAll(NewBatcher(4, db.open), numbers(100), 1, LockWait/2) {
 			if !strings.Contains(err.Error(), "a lock on the table t") {
@@ -118,7 +118,7 @@ func TestUnsentWriteNamesTheLockThatHeldIt(t *testing.T) {
 }
 
 func TestSilentQuarantineHoldsNoWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := &lockedDB{needs: func(*entity.Commit) bool { return true }, until: time.Now().Add(lingerLimit)}
 		b := NewBatcher(4, func(context.Context, bool) (SendFunc, error) {
 			if db.batches.CompareAndSwap(1, 2) {
@@ -135,7 +135,7 @@ func TestSilentQuarantineHoldsNoWrites(t *testing.T) {
 
 // The server keeps each session for a whole lock timeout, however soon its caller leaves.
 func TestAbandonedStatementsKeepTheirSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		db := NewDB(DBConfig{Transient: func(error) bool { return false }})
 		var sent atomic.Int64
 		wait := func(ctx context.Context) (int, error) {

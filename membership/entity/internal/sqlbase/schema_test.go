@@ -6,10 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func TestSchemaWatchFollowsMigrationsAndRestores(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		var actual Schema
 		var outage error
 		reads := 0

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
@@ -29,7 +29,7 @@ func TestWriteClassifiesItsOutcome(t *testing.T) {
 		{"slow store, patient caller", &fakeBackend{delay: 10 * DefaultTimeout}, time.Hour, nil, 0},
 		{"slow store, raised timeout", WithTimeout(&fakeBackend{delay: 10 * DefaultTimeout}, time.Hour), time.Second, nil, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tt.deadline)
 			defer cancel()
 			c := NewClient(tt.backend)
@@ -56,7 +56,7 @@ func TestReadOfASilentStoreEndsBeforeTheDeadline(t *testing.T) {
 		{5 * time.Second, 4750 * time.Millisecond, 0},
 		{time.Minute, DefaultTimeout, 1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tt.deadline)
 			defer cancel()
 			c := NewClient(&fakeBackend{delay: time.Hour})
@@ -94,7 +94,7 @@ func TestRefusalNeedsAnUnbrokenRunOfFailedWrites(t *testing.T) {
 		"q.p.q":    false,
 		"c.Q.c":    true,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			q := NewQueueClient(nil, NewClient(&fakeBackend{}), "kind")
 			o := q.client.Outcomes
 			for _, step := range steps {

@@ -4,14 +4,14 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
 func TestHostsThatStartTogetherAgreeOnTheID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b := &fakeBackend{delay: time.Millisecond} // so that both read before either writes
 		var ids [2]string
 		var errs [2]error
@@ -35,7 +35,7 @@ func TestFenceCheck(t *testing.T) {
 		"sealed/OURS": errSealed,
 		"copying":     ErrUnfinishedCopy,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			b := &fakeBackend{records: map[string]Record{IDKey: {State: []byte(stored)}}}
 			f := newFence()
 			f.WatchID(b, "OURS")
@@ -51,7 +51,7 @@ func TestFenceCheck(t *testing.T) {
 }
 
 func TestSealedStoreAcknowledgesNoWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		own := &fakeBackend{delay: 100 * time.Millisecond} // so that the check ends after the write
 		id, err := Identify(t.Context(), own)
 		must(t, err)
