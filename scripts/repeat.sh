@@ -1,0 +1,113 @@
+#!/usr/bin/env bash
+# Looks for tests that fail only sometimes. It builds the tests once, and repeats them as "go test work" runs them.
+#
+#   scripts/repeat.sh                    the three groups below
+#   scripts/repeat.sh entity             only the named groups
+#   PASSES=1 scripts/repeat.sh           a tenth of the default
+#
+#   group    tests                                         passes
+#   all      every package                                 PASSES, which is 10 by default
+#   servers  packages genserver, membership and service    5 * PASSES
+#   entity   package entity's that take under QUICK        20 * PASSES
+#
+# QUICK is in seconds, and is 0.2 by default. Odd passes run two packages at once. Even passes run six, which
+# starves them of CPU as a busy machine does. The output of each failure stays in the directory OUT, which is
+# a new temporary one by default.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+passes=${PASSES:-10} quick=${QUICK:-0.2}
+[ $# != 0 ] || set -- all servers entity
+
+usage() {
+	echo "repeat.sh: $1" >&2
+	exit 2
+}
+[[ $passes =~ ^[1-9][0-9]*$ ]] || usage "invalid PASSES '$passes': want a positive integer"
+[[ $quick =~ ^[0-9]*\.?[0-9]+$ ]] || usage "invalid QUICK '$quick': want a number of seconds"
+for group; do
+	[[ $group =~ ^(all|servers|entity)$ ]] || usage "unknown group '$group': want all, servers or entity"
+done
+
+bin=$(mktemp -d) out=${OUT:-$(mktemp -d)}
+trap 'rm -rf "$bin"; [ -n "${OUT:-}" ] || rmdir "$out" 2>/dev/null || true' EXIT
+mkdir -p "$out"
+
+# build DIR... compiles the tests of each directory, unless an earlier group has.
+build() {
+	local dir
+	for dir; do
+		[ -e "$bin/${dir//\//_}.test" ] || go test -c -o "$bin/${dir//\//_}.test" "./$dir"
+	done
+}
+
+# run_tests DIR FLAG... runs the tests of a directory once.
+run_tests() {
+	(cd "$1" && "$bin/${1//\//_}.test" -test.timeout 10m -test.paniconexit0 "${@:2}")
+}
+
+# run_logged LABEL PATTERN DIR runs the tests that match the pattern, and keeps their output if they fail.
+run_logged() {
+	local log=$out/$1-${3//\//_}.log
+	if run_tests "$3" -test.run "$2" >"$log" 2>&1; then
+		rm "$log"
+		return
+	fi
+	echo "FAIL $3: $log"
+	grep -aE '^(--- FAIL|panic|fatal error)' "$log" | head -n 5
+	return 1
+}
+export -f run_tests run_logged
+export bin out
+
+# repeat GROUP COUNT PATTERN DIR... makes the passes of a group, and adds their result to the summary.
+repeat() {
+	local group=$1 count=$2 pattern=$3 pass failed=0
+	for ((pass = 1; pass <= count; pass++)); do
+		printf '%s\n' "${@:4}" |
+			xargs -P $((pass % 2 ? 2 : 6)) -n 1 bash -c 'run_logged "$@"' - "$group-$pass" "$pattern" ||
+			failed=$((failed + 1))
+		echo "$group: pass $pass of $count has ended"
+	done
+	summary+=$'\n'"$group: $failed of $count passes failed"
+	[ $failed = 0 ] || code=1
+}
+
+# quick_tests DIR prints a pattern that matches the tests that took less than QUICK in one run.
+quick_tests() {
+	local log=$out/timing-${1//\//_}.log names
+	if ! run_tests "$1" -test.v >"$log" 2>&1; then
+		echo "FAIL $1: $log" >&2
+		return 1
+	fi
+	names=$(awk -v limit="$quick" '/^--- PASS: / && substr($4, 2) + 0 < limit + 0 { print $3 }' "$log")
+	rm "$log"
+	[ -n "$names" ] || usage "no test of $1 takes under $quick s"
+	echo "$1: $(wc -l <<<"$names") tests take under $quick s" >&2
+	echo "^($(paste -s -d '|' - <<<"$names"))\$"
+}
+
+summary='' code=0
+for group; do
+	case $group in
+	all)
+		listed=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' work)
+		dirs=()
+		while read -r dir; do dirs+=("${dir#"$PWD"/}"); done <<<"$listed"
+		build "${dirs[@]}"
+		repeat all "$passes" '' "${dirs[@]}"
+		;;
+	servers)
+		dirs=(transport/genserver membership membership/service)
+		build "${dirs[@]}"
+		repeat servers $((5 * passes)) '' "${dirs[@]}"
+		;;
+	entity)
+		build membership/entity
+		pattern=$(quick_tests membership/entity)
+		repeat entity $((20 * passes)) "$pattern" membership/entity
+		;;
+	esac
+done
+echo "$summary"
+exit $code
