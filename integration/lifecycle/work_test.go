@@ -1,0 +1,229 @@
+package lifecycle_test
+
+// This file has the parts from which the table of package service builds its programs.
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A step is one request of a job. Its handler, or Async function, takes Time, and then sends the next step.
+type step struct {
+	To    string // a server, "entity" or "HTTP"
+	Node  string // of the server, "a" or "b"; by default the sender's
+	Time  time.Duration
+	Call  bool // it is sent as a call
+	Async bool
+	Bare  bool // it is sent with context.Background
+	Fan   int  // the number of jobs into which it splits
+	Crash bool // it panics after its time
+}
+
+func cast(to string, d time.Duration) step      { return step{To: to, Time: d} }
+func call(to string, d time.Duration) step      { return step{To: to, Time: d, Call: true} }
+func asyncCast(to string, d time.Duration) step { return step{To: to, Time: d, Async: true} }
+func asyncCall(to string, d time.Duration) step {
+	return step{To: to, Time: d, Async: true, Call: true}
+}
+
+func (s step) at(node string) step {
+	s.Node = node
+	return s
+}
+
+func (s step) bare() step {
+	s.Bare = true
+	return s
+}
+
+func (s step) fan(n int) step {
+	s.Fan = n
+	return s
+}
+
+func (s step) crashing() step {
+	s.Crash = true
+	return s
+}
+
+func (s step) times(n int) []step { return slices.Repeat([]step{s}, n) }
+
+// A job is finished once its last step is.
+type job struct {
+	Steps []step
+	Tally int
+	Loop  bool // it begins again after its last step
+}
+
+// The tallies of jobs.
+const (
+	ofJobs   = iota // accepted before the operation
+	ofStream        // sent before and during it
+	ofNobody        // background work that no sender relies on
+	tallyCount
+)
+
+// next returns the job that remains after the first step.
+func (j job) next() job {
+	if j.Loop {
+		j.Steps = append(slices.Clip(j.Steps), j.Steps[0])
+	}
+	j.Steps = j.Steps[1:]
+	return j
+}
+
+// splits returns the number of jobs into which one with the given steps splits.
+func splits(steps []step) int64 {
+	n := 1
+	for _, s := range steps {
+		n *= cmp.Or(s.Fan, 1)
+	}
+	return int64(n)
+}
+
+// A work begins a part of a program.
+type work = func(*world)
+
+func all(parts ...work) work {
+	return func(w *world) {
+		for _, part := range parts {
+			part(w)
+		}
+	}
+}
+
+// jobs sends n jobs from goroutines of b, or from those of a if the first step names b. A caller waits for 30 s.
+func jobs(n int, steps ...step) work {
+	return func(w *world) {
+		from := w.b
+		if steps[0].Node == "b" {
+			from = w.a
+		}
+		for range n {
+			w.accepted[ofJobs].Add(splits(steps))
+			go func() {
+				ctx, cancel := context.WithTimeout(w.ctx, 30*sec)
+				defer cancel()
+				_ = w.send(ctx, from, job{Steps: steps}) // the job is lost if this fails
+			}()
+			synctest.Wait()
+		}
+	}
+}
+
+// uncounted sends a job that no sender relies on.
+func uncounted(j job) work {
+	j.Tally = ofNobody
+	return func(w *world) { must(w.t, w.send(w.ctx, w.b, j)) }
+}
+
+// uncountedTick is like uncounted, but begins the job with the message of a timer.
+func uncountedTick(j job) work {
+	j.Tally = ofNobody
+	return func(w *world) { w.b.server(j.Steps[0].To).SendAfter(ms, "step", j) }
+}
+
+func once(steps ...step) job { return job{Steps: steps} }
+func loop(steps ...step) job { return job{Steps: steps, Loop: true} }
+
+// tick begins a job with the message of a timer.
+func tick(steps ...step) work {
+	return func(w *world) {
+		w.accepted[ofJobs].Add(splits(steps))
+		w.b.server(steps[0].To).SendAfter(ms, "step", job{Steps: steps})
+	}
+}
+
+// ticker begins uncounted work at each interval.
+func ticker(interval time.Duration, steps ...step) work {
+	return func(w *world) { w.b.server(steps[0].To).Every(interval, "step", job{Steps: steps, Tally: ofNobody}) }
+}
+
+// age lets the work before it run for d.
+func age(d time.Duration) work { return func(*world) { elapse(d) } }
+
+// onStop sets the time that each OnStop function takes.
+func onStop(d time.Duration) work { return func(w *world) { w.cleanup.Store(int64(d)) } }
+
+// bound calls SetMaxAsync.
+func bound(server string, n int) work { return func(w *world) { w.b.server(server).SetMaxAsync(n) } }
+
+// unlisted starts a server that is not in Config.Servers. It stops with the row.
+func unlisted(name string) work {
+	return func(w *world) {
+		s, err := genserver.Start(w.b.Kernel(), name, w.serve(&process{Cluster: w.b.Cluster}))
+		must(w.t, err)
+		context.AfterFunc(w.ctx, s.Kill)
+	}
+}
+
+// A sender sends the nth job of a stream.
+type sender = func(n int, j job) error
+
+// stream sends a job at each interval, for 30 s. A job is accepted if its sender gets no error.
+func stream(open func(*world) sender, interval time.Duration, steps ...step) work {
+	return func(w *world) {
+		send := open(w)
+		ctx, cancel := context.WithTimeout(w.ctx, 30*sec)
+		go func() {
+			defer cancel()
+			for n := 0; sleep(ctx, interval); n++ {
+				if send(n, job{Steps: steps, Tally: ofStream}) == nil {
+					w.accepted[ofStream].Add(1)
+				}
+			}
+		}()
+	}
+}
+
+// from returns a sender on b that uses the given context.
+func from(ctx func(*world) context.Context) func(*world) sender {
+	return func(w *world) sender {
+		ctx := ctx(w)
+		return func(_ int, j job) error { return w.send(ctx, w.b, j) }
+	}
+}
+
+// The senders on b.
+var (
+	local = from(func(w *world) context.Context { return w.ctx })
+
+	traced = from(func(w *world) context.Context { return genserver.WithTrace(w.ctx, map[string]string{"id": "1"}) })
+
+	keepsInit = from(func(w *world) context.Context {
+		ctx, _ := w.b.contexts.Load("other")
+		return ctx.(context.Context)
+	})
+
+	keepsCast = from(func(w *world) context.Context {
+		kept := make(chan context.Context, 1)
+		must(w.t, genserver.Cast(w.ctx, w.b.Kernel(), "other", "context", kept))
+		return <-kept
+	})
+)
+
+// remote is a sender on a, which names the node.
+func remote(w *world) sender {
+	return func(_ int, j job) error {
+		j.Steps = slices.Clone(j.Steps)
+		j.Steps[0].Node = "b"
+		return w.send(w.ctx, w.a, j)
+	}
+}
+
+// pooled is like remote, but uses the pool if there is one.
+func pooled(w *world) sender {
+	if w.pool == "none" {
+		return remote(w)
+	}
+	return func(n int, j job) error {
+		return w.a.Pool("front").Cast(w.ctx, membership.KeyCall{Key: strconv.Itoa(n), Server: j.Steps[0].To, Event: "step", Value: j})
+	}
+}
