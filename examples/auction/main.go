@@ -6,7 +6,7 @@
 //	go run ./examples/auction -postgres postgres://localhost/test
 //	go run ./examples/auction -mysql 'app:secret@tcp(localhost)/test'
 //
-// The application is auction.go, which you can copy; docs/concepts/entities.md explains it. This file
+// The application is auction.go, which you can copy; docs/entities/concepts.md explains it. This file
 // starts the processes, and sale.go bids and checks from a fourth member, which hosts nothing.
 // The default store is a temporary SQLite file. On a server, the program leaves its rows in
 // the tables auction_example and auction_example_queue.

@@ -3,7 +3,7 @@
 //
 //	go run ./examples/cache
 //
-// Each key is an entity in memory mode; see cache.go and docs/concepts/entity-modes.md. Package entity
+// Each key is an entity in memory mode; see cache.go and docs/entities/memory-mode.md. Package entity
 // moves the values when the node joins and when the other drains, so neither change causes
 // a miss. The crash loses the values of one node, and their new owners load them again.
 //

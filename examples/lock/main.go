@@ -4,7 +4,7 @@
 //	go run ./examples/lock
 //
 // A semaphore is an entity in store mode whose state lists its leases; see semaphore.go and
-// docs/how-to/use-locks.md. A lock is a semaphore with one slot. Leases expire by the hosts' clocks,
+// docs/entities/use-locks.md. A lock is a semaphore with one slot. Leases expire by the hosts' clocks,
 // so that a crashed holder does not block the others. Expiry alone is not safe: the
 // protected resource must check tokens, as resource.go does.
 //

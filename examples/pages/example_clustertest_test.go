@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// This test is shown in docs/how-to/run-a-cluster-with-seeds.md.
+// This test is shown in docs/how-to/test-a-cluster.md.
 func TestPoolHealsAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 3) // n1, n2 and n3; further arguments start your servers on each

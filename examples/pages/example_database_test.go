@@ -17,7 +17,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
-// The code of this file is shown in docs/how-to/test-with-a-database.md. TestPostgresGuides in
+// The code of this file is shown in docs/entities/test-entities.md#test-with-a-real-database. TestPostgresGuides in
 // integration/stores supplies the server.
 
 func newTestStore(t *testing.T) *service.Store {

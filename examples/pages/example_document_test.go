@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 )
 
-// This example, shown in docs/how-to/query-entities.md, finds the large carts.
+// This example, shown in docs/entities/query-entities.md, finds the large carts.
 func Example_documents() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -39,7 +39,7 @@ func startHost[S any](ctx context.Context, node *membership.Cluster, kind entity
 	return host
 }
 
-// The following kinds and examples are shown in docs/concepts/entities.md and under docs/how-to.
+// The following kinds and examples are shown in docs/entities/concepts.md and in the guides beside it.
 
 type Cart struct {
 	Items []string // only exported fields are kept

@@ -1,6 +1,6 @@
 package pages_test
 
-// This file has the code of docs/how-to/run-a-cluster-with-seeds.md that uses membership.Start.
+// This file has the code of docs/how-to/start-a-member.md that uses membership.Start.
 
 import (
 	"context"

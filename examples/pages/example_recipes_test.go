@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
-// The kinds of this file are shown in the guides under docs/how-to.
+// The kinds of this file are shown in the guides under docs/entities.
 
 var strict = entitytest.Config{Strict: true}
 

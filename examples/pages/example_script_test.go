@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/service"
 )
 
-// The code of this file is shown in docs/how-to/write-a-script.md.
+// The code of this file is shown in docs/entities/write-a-script.md.
 
 func upgradeAll(ctx context.Context, store *service.Store, names []string) error {
 	queue, err := store.Enqueuer(ctx)

@@ -23,7 +23,7 @@ import (
 	"github.com/clusterluck/clusterluck/observe"
 )
 
-// The code of this file is shown in docs/how-to/run-a-service.md and docs/how-to/split-web-and-worker.md.
+// The code of this file is shown in docs/entities/run-a-service.md and docs/entities/split-web-and-worker.md.
 
 type Account struct{ Plan string }
 
@@ -208,7 +208,7 @@ func TestProgressShowsWhileAJobRuns(t *testing.T) {
 	})
 }
 
-// startReplica is shown in docs/how-to/test-with-a-database.md.
+// startReplica is shown in docs/entities/test-entities.md#test-with-a-real-database.
 func startReplica(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Start waits for the database
 	defer cancel()

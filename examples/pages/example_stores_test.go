@@ -18,7 +18,7 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// This example is shown in docs/how-to/use-sqlite.md.
+// This example is shown in docs/entities/use-a-database.md#sqlite.
 func Example_sqlite() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "example")
@@ -41,7 +41,7 @@ func Example_sqlite() {
 	// Output: *sqlitestore.Store <nil>
 }
 
-// This example, shown in docs/how-to/use-postgresql.md, needs a database, so it is only compiled.
+// This example, shown in docs/entities/use-a-database.md#postgresql, needs a database, so it is only compiled.
 func Example_postgres() {
 	ctx := context.Background()
 
@@ -57,7 +57,7 @@ func Example_postgres() {
 	fmt.Println(store.Open(ctx))
 }
 
-// This example, shown in docs/how-to/use-mysql.md, needs a database, so it is only compiled.
+// This example, shown in docs/entities/use-a-database.md#mysql, needs a database, so it is only compiled.
 func Example_mysql() {
 	ctx := context.Background()
 
@@ -78,7 +78,7 @@ var (
 	endTrial    = entity.Method[struct{}, struct{}]{Kind: "user", Name: "end-trial"}
 )
 
-// signUp is shown in docs/how-to/enqueue-a-message.md.
+// signUp is shown in docs/entities/enqueue-a-message.md.
 func signUp(ctx context.Context, db *sql.DB, store *sqlitestore.Store, user string) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
-// The tests of this file are shown in docs/how-to/test-entities.md.
+// The tests of this file are shown in docs/entities/test-entities.md.
 
 func TestReminderIsSentAfterAMonth(t *testing.T) {
 	t.Parallel()

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
-// The kind of this file is shown in docs/how-to/throttle-a-service.md.
+// The kind of this file is shown in docs/entities/throttle-a-service.md.
 
 var post = entity.Method[string, struct{}]{Kind: "webhook", Name: "post"}
 

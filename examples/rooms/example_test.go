@@ -22,7 +22,7 @@ func TestGuidesQuoteTheProgram(t *testing.T) {
 		return strings.Join(strings.Fields(string(testenv.Must(os.ReadFile(file)))), " ")
 	}
 	program := read("room.go") + read("hub.go") + read("routes.go")
-	guides := read("../../docs/how-to/read-and-watch.md") + read("../../docs/how-to/keep-a-history.md")
+	guides := read("../../docs/entities/read-and-watch.md") + read("../../docs/entities/keep-a-history.md")
 	blocks := regexp.MustCompile("```go (.*?) ```").FindAllStringSubmatch(guides, -1)
 	if len(blocks) == 0 {
 		t.Error("the guides have no Go block")

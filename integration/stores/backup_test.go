@@ -27,7 +27,7 @@ type guideDatabase struct {
 	hostArgs []string
 	create   func() // the store's tables, with their grants
 
-	// These run the commands of docs/how-to/back-up-and-restore.md in a directory.
+	// These run the commands of docs/entities/back-up-and-restore.md in a directory.
 	backUp, restore func(dir string)
 }
 

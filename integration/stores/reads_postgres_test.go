@@ -16,7 +16,7 @@ import (
 // viewsRelease is the last release without Kind.Get.
 const viewsRelease = "784da6a4a070e07714d2f98fa2a2cec7dcd3a9f6"
 
-// The test is the web process of docs/how-to/split-web-and-worker.md. It reads the progress of a job from each
+// The test is the web process of docs/entities/split-web-and-worker.md. It reads the progress of a job from each
 // source of Kind.Get, while a worker process runs the job.
 func TestPostgresWebProcessGetsTheStateOfAWorker(t *testing.T) {
 	const program = "./integration/stores/testdata/worker"

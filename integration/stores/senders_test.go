@@ -14,7 +14,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// checkLibraries passes the arguments of docs/how-to/enqueue-a-message.md. The store's queue is empty, and db is
+// checkLibraries passes the arguments of docs/entities/enqueue-a-message.md. The store's queue is empty, and db is
 // the sender's.
 func checkLibraries(t *testing.T, store entity.TxStore, sender entity.TxEnqueuer, db *bun.DB, dialect gorm.Dialector) {
 	ctx := t.Context()

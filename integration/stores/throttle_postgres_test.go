@@ -57,7 +57,7 @@ func (s *limitedService) counts() (accepted, refused, repeated int) {
 	return len(s.accepted), s.refused, s.repeated
 }
 
-// Three processes run the kind of docs/how-to/throttle-a-service.md through a rolling restart. The
+// Three processes run the kind of docs/entities/throttle-a-service.md through a rolling restart. The
 // service sets the pace, so the processes are nearly idle.
 func TestPostgresProcessesKeepToARate(t *testing.T) {
 	const rate = 20

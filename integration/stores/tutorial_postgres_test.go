@@ -21,7 +21,7 @@ func TestPostgresTutorial(t *testing.T) {
 	}
 }
 
-// This test supplies the server for the code of docs/how-to/test-with-a-database.md.
+// This test supplies the server for the code of docs/entities/test-entities.md#test-with-a-real-database.
 func TestPostgresGuides(t *testing.T) {
 	const test = "TestNewAccountGetsAMail"
 	cmd := exec.Command("go", "test", "-tags", "postgres", "-count=1", "-v", "-run", test, ".")

@@ -200,8 +200,8 @@ func TestCheckLinks(t *testing.T) {
 }
 
 // checkIndex finds pages below docs that the manual's index does not link to. A link
-// to docs/benchmarks covers the generated pages in it, the internals have an index of
-// their own, and forwarding pages need no link.
+// to docs/benchmarks covers the generated pages in it, the entities and the internals
+// have indexes of their own, and forwarding pages need no link.
 func checkIndex(repo *tree) []string {
 	const index, generated = "docs/README.md", "docs/benchmarks"
 	if !exists(repo, index) {
@@ -211,7 +211,7 @@ func checkIndex(repo *tree) []string {
 	for _, file := range forwardingPages {
 		reached[file] = true
 	}
-	for _, list := range []string{index, "docs/internals/README.md"} {
+	for _, list := range []string{index, "docs/entities/README.md", "docs/internals/README.md"} {
 		if !exists(repo, list) {
 			continue
 		}
@@ -259,6 +259,15 @@ func TestCheckIndex(t *testing.T) {
 				"docs/internals/a.md":      "", "docs/internals/b.md": "", "docs/c.md": "",
 			},
 			wants: []string{"docs/c.md: no link", "docs/internals/b.md: no link"},
+		},
+		{
+			name: "the index of the entities covers only the entities",
+			tree: map[string]string{
+				"docs/README.md":          "[e](entities/README.md)",
+				"docs/entities/README.md": "[a](a.md) [c](../c.md)",
+				"docs/entities/a.md":      "", "docs/entities/b.md": "", "docs/c.md": "",
+			},
+			wants: []string{"docs/c.md: no link", "docs/entities/b.md: no link"},
 		},
 		{name: "no index", tree: map[string]string{"docs/a.md": ""}, wants: []string{"docs/README.md: no such file"}},
 	})

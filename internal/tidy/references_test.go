@@ -14,7 +14,23 @@ import (
 var pageReference = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
 // forwardingPages exist only because released programs and manifests name them.
-var forwardingPages = []string{"docs/deployment.md", "docs/operations.md", "docs/reference/events.md"}
+var forwardingPages = []string{
+	"docs/concepts/entities.md",
+	"docs/concepts/entity-modes.md",
+	"docs/deployment.md",
+	"docs/how-to/back-up-and-restore.md",
+	"docs/how-to/deduplicate-requests.md",
+	"docs/how-to/move-to-another-store.md",
+	"docs/how-to/run-a-service.md",
+	"docs/how-to/throttle-a-service.md",
+	"docs/how-to/use-locks.md",
+	"docs/how-to/use-mysql.md",
+	"docs/how-to/use-postgresql.md",
+	"docs/how-to/write-a-store.md",
+	"docs/operations.md",
+	"docs/reference/events.md",
+	"docs/reference/stores.md",
+}
 
 // checkReferences finds references to missing pages or headings in the files that are
 // not pages: in comments, messages, help texts, scripts and alert rules.

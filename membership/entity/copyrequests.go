@@ -91,7 +91,7 @@ func (e copyEnd) inlinedMeta(ctx context.Context, r StoredRecord) ([]byte, error
 	meta.ExpireRequests(e.began)
 	err := e.walkRequestsOf(ctx, r, new(digest), func(_ context.Context, kind, key string, rows []store.Request) error {
 		if err := meta.InlineRequests(rows); err != nil {
-			return fmt.Errorf("%w: key %q of kind %s does not fit a destination without the table of request IDs: %v; see docs/how-to/move-to-another-store.md",
+			return fmt.Errorf("%w: key %q of kind %s does not fit a destination without the table of request IDs: %v; see docs/entities/back-up-and-restore.md#move-to-another-store",
 				ErrConfig, key, kind, err)
 		}
 		return nil

@@ -162,6 +162,6 @@
 //
 // Package storetest has the conformance suites, and [Write a store] has the steps.
 //
-// [Write a store]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/write-a-store.md
-// [the guide to locks]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-locks.md
+// [Write a store]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/write-a-store.md
+// [the guide to locks]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/use-locks.md
 package entity

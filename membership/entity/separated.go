@@ -47,6 +47,6 @@ func (d *sharingDetector) noteConflict() {
 	d.mu.Unlock()
 	if warn {
 		d.log.Warn("another process seems to use this store without being in this node's cluster, so each applies MaxRate and pauses by itself; " +
-			"start the replicas with service.Start, or give them seeds: see docs/how-to/run-a-service.md")
+			"start the replicas with service.Start, or give them seeds: see docs/entities/run-a-service.md")
 	}
 }

@@ -28,5 +28,5 @@
 // The file schema.sql in this directory defines the tables, and [Migrate] upgrades them. See
 // [the guide to MySQL].
 //
-// [the guide to MySQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-mysql.md
+// [the guide to MySQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/use-a-database.md#mysql
 package mysqlstore

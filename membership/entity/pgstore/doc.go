@@ -43,6 +43,6 @@
 // [the guide to PostgreSQL] for privileges, pool sizes and PgBouncer, and
 // [the reference of the stores] for the tables and their maintenance.
 //
-// [the guide to PostgreSQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/use-postgresql.md
-// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/reference/stores.md
+// [the guide to PostgreSQL]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/use-a-database.md#postgresql
+// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/stores.md
 package pgstore

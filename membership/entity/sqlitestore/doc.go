@@ -27,5 +27,5 @@
 // The writes that arrive during a transaction share the next one, and its fsync. See
 // [the reference of the stores] for the tables and their maintenance.
 //
-// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/reference/stores.md
+// [the reference of the stores]: https://github.com/clusterluck/clusterluck/blob/main/docs/entities/stores.md
 package sqlitestore

@@ -1,4 +1,4 @@
-// Command stack is the web process or the worker of docs/how-to/split-web-and-worker.md, for the test in
+// Command stack is the web process or the worker of docs/entities/split-web-and-worker.md, for the test in
 // stack_postgres_test.go. Its job has one attempt, and reads the account.
 package main
 

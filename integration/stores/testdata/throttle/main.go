@@ -1,5 +1,5 @@
 // Command throttle is one process of the test in throttle_postgres_test.go. It hosts the kind of
-// docs/how-to/throttle-a-service.md, prints its address, and drains on SIGTERM.
+// docs/entities/throttle-a-service.md, prints its address, and drains on SIGTERM.
 package main
 
 import (

@@ -64,7 +64,7 @@ func (m *Meta) FindRequest(name [16]byte, now time.Time) (_ store.Request, found
 // CheckRoom returns an error unless the record can keep n more requests.
 func (m *Meta) CheckRoom(n int) error {
 	if len(m.requests)+n > MaxRequests {
-		return fmt.Errorf("%w: the limit is %d within Kind.KeepRequests; see docs/how-to/deduplicate-requests.md", protocol.ErrTooManyRequests, MaxRequests)
+		return fmt.Errorf("%w: the limit is %d within Kind.KeepRequests; see docs/entities/deduplicate-requests.md", protocol.ErrTooManyRequests, MaxRequests)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package handoff runs the protocol between the hosts of a kind, which docs/internals/protocol.md specifies.
+// Package handoff runs the protocol between the hosts of a kind, which docs/internals/entity-protocol.md specifies.
 // The rules and the state that it acts on belong to package keys; this package does the I/O.
 //
 //   - A [Sender] ships the states that the table has queued, and a [Receiver] takes each batch once.

@@ -1,4 +1,4 @@
-// Package health watches a host's store, and acts on its failures. docs/internals/protocol.md specifies the
+// Package health watches a host's store, and acts on its failures. docs/internals/entity-protocol.md specifies the
 // requests between hosts.
 //
 //   - A [Monitor] decides whether the store works, logs each change, and measures the store's clock.
