@@ -24,7 +24,7 @@ build() {
 	go -C "$1/cmd/$2" build -buildvcs=false -o "$3" . || die "cannot build $2 in $1"
 }
 
-releases=$(grep '^[^#]' scripts/released) || die "scripts/released lists no commit"
+releases=$(grep -o '^[^# ][^# ]*' scripts/released) || die "scripts/released lists no commit"
 for release in $releases; do
 	git cat-file -e "$release^{commit}" 2>/dev/null ||
 		die "released commit $release is not in this clone; if the clone is shallow, run git fetch --unshallow"
