@@ -53,7 +53,7 @@ func TestNewAccountGetsAMail(t *testing.T) {
 		return nil
 	})
 	store := newTestStore(t)
-	app := startReplica(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
+	app := startInstance(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
 
 	if _, err := openAccount.Call(t.Context(), app.Node(), "ada", "pro"); err != nil {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func TestScriptEnqueuesAndCalls(t *testing.T) {
 		return nil
 	})
 	store := fileStore(t, file)
-	startReplica(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
+	startInstance(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
 	wantMail(t, sent, "welcome, ada")
 
 	var out strings.Builder
@@ -110,7 +110,7 @@ func TestScriptRetriesAParkedMessage(t *testing.T) {
 	mail.MaxAttempts = 1
 	file := filepath.Join(t.TempDir(), "app.db")
 	store := fileStore(t, file)
-	app := startReplica(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
+	app := startInstance(t, store, service.HostWithStore(accounts, store), service.HostWithStore(mail, store))
 	if _, err := openAccount.Call(ctx, app.Node(), "ada", "pro"); err != nil {
 		t.Fatal(err)
 	}

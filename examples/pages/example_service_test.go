@@ -208,8 +208,8 @@ func TestProgressShowsWhileAJobRuns(t *testing.T) {
 	})
 }
 
-// startReplica is shown in docs/entities/test-entities.md#test-with-a-real-database.
-func startReplica(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
+// startInstance is shown in docs/entities/test-entities.md#test-with-a-real-database.
+func startInstance(t *testing.T, store *service.Store, kinds ...service.Kind) *service.App {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Start waits for the database
 	defer cancel()
 	app, err := service.Start(ctx, store, service.Config{Kinds: kinds, Node: membership.Config{Addr: "127.0.0.1:0"}})
