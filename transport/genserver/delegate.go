@@ -50,6 +50,7 @@ func (c *delegated) Value(key any) any {
 	case key == originKey{}:
 		o, from := originIn(v), originOf(c.caller)
 		o.via, o.trace, o.delegated = from.chain(), from.trace, true
+		o.async, o.cause = from.async, from.cause // the caller's function waits for these requests
 		return &o
 	case v != nil:
 		return v
