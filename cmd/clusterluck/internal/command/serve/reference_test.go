@@ -50,7 +50,7 @@ var nodeSettings = []setting{
 	{name: "advertise", field: "Node.Advertise"},
 	{name: "meet", field: "Node.Join"},
 	{name: "no-relay", field: "Node.NoRelay"},
-	{name: "no-network", field: "NoNetwork", meaning: "the replicas of a database cannot connect to each other", unset: "false"},
+	{name: "no-network", field: "NoNetwork", meaning: "the instances of a database cannot connect to each other", unset: "false"},
 
 	{name: "cookie-file", field: "Node.Cookie"},
 	{name: "key", field: "Node.Cookie"},

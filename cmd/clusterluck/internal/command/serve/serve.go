@@ -75,7 +75,7 @@ func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.String("advertise", "", "`host[:port]` that other nodes dial; the host may be a subnet, as in --host (default --host and --port; for a wildcard host, the address of the default route)")
 	f.String("ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
 	f.String("layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
-	replicas := f.Int("replicas", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
+	replicas := f.Int("replicas", 2, "replication factor that the tools display; calls ignore it, and use KeyCall.Copies")
 	weight := f.Int("default-weight", membership.DefaultWeight, "weight of nodes that are not given one")
 	f.Int("pfactor", *replicas, "alias of --replicas")
 	f.Int("rfactor", *weight, "alias of --default-weight")
