@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // zoneOf assigns the six nodes of these tests to two racks, three to each.
@@ -107,4 +109,144 @@ func TestInsertAndUpdateSetZone(t *testing.T) {
 		w.ok("revert", p.Revert(w.Context()))
 		want("x", "rack 8")
 	})
+}
+
+// wantZone waits for the ring to come to rest, and checks the zone that every member has for a node.
+func (w *world) wantZone(id, want string) {
+	w.Helper()
+	elapse(time.Minute)
+	w.WaitAgree()
+	for _, c := range w.Nodes() {
+		if n, ok := c.Ring().Get(id); !ok || n.Zone != want {
+			w.Errorf("the ring of %s has %+v for %s, want the zone %q", c.ID(), n, id, want)
+		}
+	}
+}
+
+func TestInsertedNodeGetsItsConfiguredZone(t *testing.T) {
+	n4 := membership.Node{ID: "n4", Addr: "n4:7022", Weight: 5}
+	insert := func(w *world) { w.ok("insert", w.Node("n1").Insert(w.Context(), n4)) }
+	join := func(w *world) {
+		w.Add("n4")
+		w.meet("n4", "n1")
+		w.WaitAgree()
+	}
+	remove := func(w *world) { w.ok("remove", w.Node("n1").Remove(w.Context(), "n4")) }
+	leave := func(w *world) {
+		_, err := w.Node("n4").Leave(w.Context())
+		w.ok("leave", err)
+	}
+	evict := func(w *world) { w.ok("evict", w.Node("n1").Evict(w.Context(), "n4")) }
+	update := func(w *world) { w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n4", Weight: 7})) }
+	start := func(w *world) { w.Add("n4") }
+	kill := func(w *world) { w.Kill("n4") }
+	restart := func(w *world) { w.Restart("n4") }
+	wait := func(*world) { elapse(time.Minute) }
+
+	for name, steps := range map[string][]func(*world){
+		"running":                    {start, insert},
+		"started later":              {insert, wait, start},
+		"reweighted before it runs":  {insert, update, wait, start},
+		"after a leave":              {join, leave, wait, insert},
+		"after a removal":            {join, remove, wait, insert},
+		"after a removal and a stop": {join, remove, wait, kill, insert, wait, restart},
+		"removed while it was down":  {join, kill, remove, insert, wait, restart},
+		"evicted while it was down":  {join, kill, wait, evict, insert, wait, restart},
+	} {
+		for _, disk := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/disk=%t", name, disk), func(t *testing.T) {
+				configure := func(c *membership.Config) {
+					c.Zone = zoneOf(c.ID)
+					if !disk {
+						c.Dir = ""
+					}
+				}
+				bubble(t, clustertest.Config{Node: configure}, 3, func(w *world) {
+					for _, step := range steps {
+						step(w)
+					}
+					w.wantZone("n4", zoneOf("n4"))
+					if got := weight(w.Node("n2"), "n4"); got < n4.Weight {
+						t.Errorf("n4 has the weight %d, want the operator's", got)
+					}
+				})
+			})
+		}
+	}
+}
+
+// The Welcome of a large ring has only some of its members.
+func TestInsertedNodeGetsItsZoneInALargeRing(t *testing.T) {
+	bubble(t, clustertest.Config{Node: withZones}, 1, func(w *world) {
+		n1 := w.Node("n1")
+		var absent []membership.Node
+		for i := range 2000 {
+			absent = append(absent, membership.Node{ID: fmt.Sprint("absent", i), Addr: "absent:1", Weight: 1})
+		}
+		w.ok("insert", n1.Insert(w.Context(), append(absent, membership.Node{ID: "n2", Addr: w.Add("n2").Addr()})...))
+		w.ok("link", link(w.Context(), w.Node("n2"), n1))
+		elapse(5 * time.Second)
+		if m, _ := n1.Member("n2"); m.Zone != zoneOf("n2") {
+			t.Errorf("n2 is in the zone %q, want %q", m.Zone, zoneOf("n2"))
+		}
+	})
+}
+
+// link opens a connection without a meeting.
+func link(ctx context.Context, from, to *membership.Cluster) error {
+	_, err := from.Kernel().Connect(ctx, to.Addr())
+	return err
+}
+
+// The operator acts on the insertion, before the node's declaration has arrived.
+func TestDeclaredZoneUndoesNoChangeOfAnOperator(t *testing.T) {
+	race := func(t *testing.T, change membership.Changes, check func(*world)) {
+		bubble(t, clustertest.Config{Node: withZones}, 1, func(w *world) {
+			n1, n2 := w.Node("n1"), w.Add("n2")
+			w.Network().Change("n2", "n1", func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 100*time.Millisecond, 100*time.Millisecond })
+			w.Network().Change("n1", "n2", func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 100*time.Millisecond, 100*time.Millisecond })
+			w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2", Addr: n2.Addr()}))
+			for n2.Alone() {
+				elapse(time.Millisecond)
+			}
+			p, err := n1.Plan(change)
+			w.ok("plan", err)
+			w.ok("commit", p.Commit(w.Context()))
+			elapse(time.Minute)
+			check(w)
+		})
+	}
+
+	race(t, membership.Changes{Remove: []string{"n2"}}, func(w *world) { w.wantRing("n1", "n1") })
+	race(t, membership.Changes{Update: []membership.Node{{ID: "n2", Zone: "cellar"}}}, func(w *world) { w.wantZone("n2", "cellar") })
+	race(t, membership.Changes{Update: []membership.Node{{ID: "n2", Weight: 7}}}, func(w *world) {
+		w.wantZone("n2", zoneOf("n2"))
+		if got := weight(w.Node("n1"), "n2"); got != 7 {
+			w.Errorf("n2 has the weight %d, want 7", got)
+		}
+	})
+}
+
+// A release that ignored the zone of an inserted node has left such members behind.
+func TestRestartDeclaresNoZone(t *testing.T) {
+	for _, disk := range []bool{false, true} {
+		t.Run(fmt.Sprint("disk=", disk), func(t *testing.T) {
+			zone := ""
+			configure := func(c *membership.Config) {
+				c.Zone = zone
+				if !disk {
+					c.Dir = ""
+				}
+			}
+			bubble(t, clustertest.Config{Node: configure}, 2, func(w *world) {
+				w.ok("insert", w.Node("n1").Insert(w.Context(), membership.Node{ID: "n3", Addr: w.Add("n3").Addr()}))
+				w.wantZone("n3", "")
+				zone = "east"
+				w.Restart("n3")
+				w.wantZone("n3", "")
+				w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n3", Weight: 7}))
+				w.wantZone("n3", "")
+			})
+		})
+	}
 }

@@ -72,6 +72,9 @@ func (n *Node) entryChanged(now time.Time, old, cur *placement.Entry, was, is bo
 		if is && !was {
 			n.joined = now
 		}
+		if was && is && lostZone(old, cur, n.replica.Policy()) {
+			n.zone.due = true
+		}
 		n.followAdmission(now, out)
 	case is && !was:
 		n.mesh.Entered(now, cur.Key(), out)

@@ -103,7 +103,7 @@ func (r *Run) command(h *world.Host, s Step) bool {
 		case Join:
 			t = n.Join(now, [...]string{"ring", "other"}[s.N], out)
 		case SetMeta:
-			n.SetMeta(now, h.Addr, "", fmt.Append(nil, r.world.Now()), out)
+			n.SetMeta(now, h.Addr, r.plan.Hosts[h.Index].Zone, fmt.Append(nil, r.world.Now()), out)
 			return
 		case Broadcast:
 			t = r.broadcast(h, now, out)

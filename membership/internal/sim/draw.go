@@ -35,6 +35,7 @@ func Draw(seed uint64) Plan {
 func vary(p Plan, client bool) Plan {
 	drawCollection(&p)
 	drawDuplicate(&p)
+	drawZones(&p)
 	p.Client = client
 	return p
 }

@@ -40,6 +40,7 @@ const (
 	NoStray                 // I26: evicted nodes that have formed a ring of their own return, or stop serving
 	MeetSucceeds            // I27: a meeting of two healthy members of one ring succeeds
 	OneProcess              // I28: of two processes with one ID, the one that the ring admitted last keeps it; after one admission, the earlier
+	KeepsZone               // I29: a member is in its configured zone, however it has entered the ring
 	invariants
 )
 
@@ -72,6 +73,7 @@ var invariantNames = [invariants][2]string{
 	NoStray:       {"I26", "evicted nodes do not stay a cluster of their own"},
 	MeetSucceeds:  {"I27", "two healthy members of one ring can meet"},
 	OneProcess:    {"I28", "an ID belongs to the first process of its last admission"},
+	KeepsZone:     {"I29", "a member is in its configured zone"},
 	Survives:      {"I25", "a merge keeps both unrelated rings, and no node knowingly leaves the larger side of a fork"},
 }
 

@@ -140,6 +140,7 @@ func (r *Run) rest() {
 	}
 	r.checkReloads()
 	r.checkStrays()
+	r.checkZones()
 	if members := len(r.cluster()); r.plan.OneRing && members < len(r.plan.Hosts) {
 		r.fail(Heals, "a ring has only %d of the %d hosts", members, len(r.plan.Hosts))
 	}

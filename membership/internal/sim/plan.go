@@ -41,6 +41,7 @@ type Plan struct {
 // A Host is the initial configuration of a machine.
 type Host struct {
 	Node      string
+	Zone      string
 	Skew      world.Skew
 	NoDisk    bool
 	Ghost     bool  // never runs, although it may be inserted into the ring

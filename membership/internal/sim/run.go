@@ -160,7 +160,7 @@ func (r *Run) boot(h *world.Host, now time.Time, s effect.State, rng *rand.Rand,
 	if r.plan.Hosts[h.Index].Abstains {
 		c.ForgetAfter = 0
 	}
-	s.Rec.Addr = h.Addr
+	s.Rec.Addr, s.Rec.Zone = h.Addr, r.plan.Hosts[h.Index].Zone
 	// Without a configured name, a node that has no disk joins whichever ring is at its seed.
 	if r.plan.Hosts[h.Index].Foreign {
 		s.Ring = "other"
