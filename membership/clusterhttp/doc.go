@@ -17,7 +17,7 @@
 //	                 links, GenServers and entity counts
 //	api/v1/ring      the arcs of the ring
 //	api/v1/owners    the owners of ?key=K, or with &kind=KIND the host of that entity
-//	api/v1/plan      the keys that ?insert=ID, ?update=ID or ?remove=ID would move
+//	api/v1/plan      the keys and replicas that ?insert=ID, ?update=ID or ?remove=ID would move
 //	api/v1/queue     the undelivered messages and late alarms of ?kind=KIND, with their
 //	                 keys and last errors
 //	api/v1/events    a server-sent event stream of [Event] values, from ?after=ID

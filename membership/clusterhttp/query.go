@@ -12,12 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// Limits on query parameters, which bound the cost of a request.
-const (
-	ownersMax  = 64
-	plannedMax = 64
-	weightMax  = 4096
-)
+// ownersMax bounds the cost of a request for owners.
+const ownersMax = 64
 
 // An ownership is the answer to /api/v1/owners.
 type ownership struct {
@@ -89,114 +85,6 @@ func (h *Handler) entityHost(ring *hashring.Snapshot, members []membership.Membe
 	}
 	id, _ := ring.Owner(key)
 	return id
-}
-
-// A move is the reply to /api/v1/plan: the fraction of all keys that would change owner.
-type move struct {
-	Moved float64 `json:"moved"`
-	Flows []flow  `json:"flows"` // largest first
-
-	Pools map[string]float64 `json:"pools,omitempty"` // the same fraction for each pool that has a changed member
-}
-
-type flow struct {
-	From  string  `json:"from"`
-	To    string  `json:"to"`
-	Share float64 `json:"share"`
-}
-
-// plan reports the keys that a change would move. It changes nothing.
-func (h *Handler) plan(w http.ResponseWriter, r *http.Request) {
-	changes, err := planned(r.URL.Query())
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	h.planning.Lock()
-	defer h.planning.Unlock()
-	if r.Context().Err() != nil {
-		return // the client left while waiting for the lock
-	}
-	delta, err := changes.delta(h.cluster.Ring())
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	m := move{Moved: delta.Moved, Flows: []flow{}}
-	for _, f := range delta.Flows {
-		m.Flows = append(m.Flows, flow{f.From, f.To, f.Fraction})
-	}
-	m.Pools = h.planPools(changes)
-	reply(w, m)
-}
-
-// planPools returns the value of move.Pools. A node that is inserted has registered in no pool yet.
-func (h *Handler) planPools(x changes) map[string]float64 {
-	moved := make(map[string]float64)
-	for _, p := range listPools(h.cluster.Members(), nil) {
-		ring := h.cluster.Pool(p.Name).Ring()
-		within := func(ids []string) []string {
-			return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !ring.Has(id) })
-		}
-		own := changes{update: within(x.update), remove: within(x.remove), weight: x.weight}
-		if len(own.update)+len(own.remove) == 0 {
-			continue
-		}
-		if delta, err := own.delta(ring); err == nil { // the cluster's ring has accepted the same changes
-			moved[p.Name] = delta.Moved
-		}
-	}
-	return moved
-}
-
-// changes holds the changes of a plan. They are applied to a copy of the ring rather than with
-// [membership.Cluster.Plan], which refuses to remove the local node.
-type changes struct {
-	insert, update, remove []string
-	weight                 int // of those that are inserted or updated
-}
-
-// planned reads insert=ID, update=ID and remove=ID, each any number of times, and weight=N.
-func planned(q url.Values) (x changes, err error) {
-	x = changes{insert: q["insert"], update: q["update"], remove: q["remove"]}
-	if x.weight, err = number(q, "weight", membership.DefaultWeight, weightMax); err != nil {
-		return x, err
-	}
-	switch n := len(x.insert) + len(x.update) + len(x.remove); {
-	case n == 0:
-		return x, errors.New("nothing to plan: use /api/v1/plan?insert=ID&weight=3, ?update=ID&weight=3 or ?remove=ID")
-	case n > plannedMax:
-		return x, fmt.Errorf("%d changes exceed the limit of %d per plan", n, plannedMax)
-	}
-	return x, nil
-}
-
-// delta returns the effect of x on a ring.
-func (x changes) delta(before *hashring.Snapshot) (*hashring.Delta, error) {
-	after := before.Ring()
-	if err := after.Update(x.play); err != nil {
-		return nil, err
-	}
-	return hashring.Diff(before, after.Snapshot())
-}
-
-func (x changes) play(tx *hashring.Tx) error {
-	for _, id := range x.insert {
-		if err := tx.Add(hashring.Node{ID: id, Weight: x.weight}); err != nil {
-			return err
-		}
-	}
-	for _, id := range x.update {
-		if err := tx.SetWeight(id, x.weight); err != nil {
-			return err
-		}
-	}
-	for _, id := range x.remove {
-		if !tx.Remove(id) {
-			return fmt.Errorf("%q is not in the ring", id)
-		}
-	}
-	return nil
 }
 
 // number parses a query parameter from 1 to most. It returns without if the parameter is

@@ -75,6 +75,7 @@ var problems = []problem{
 	{severity: stuck, found: diagnosed("unserved"), exit: "messages or alarms wait for a kind without a host"},
 	listing(mentioned, "overloaded", func(r *checkReply) []string { return r.NodesWith("overload") }),
 	listing(mentioned, "paused kinds", func(r *checkReply) []string { return r.Paused }),
+	listing(mentioned, "without a zone", func(r *checkReply) []string { return r.WithoutZone }),
 }
 
 // listing returns a problem that is found if it has subjects.

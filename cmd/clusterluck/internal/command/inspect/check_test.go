@@ -60,6 +60,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("unserved")}, "", true, false},
 		{checkReply{Diagnosis: report.Diagnosis{Problems: []clusterhttp.Problem{{Type: "overload", Nodes: []string{"b", "a"}}}}}, "overloaded: a, b", false, false},
 		{checkReply{Diagnosis: report.Diagnosis{Paused: []string{"x"}}}, "paused kinds: x", false, false},
+		{checkReply{WithoutZone: []string{"x"}}, "without a zone: x", false, false},
 	}
 	if len(tests) != len(problems) {
 		t.Fatalf("got %d cases for %d problems", len(tests), len(problems))

@@ -31,8 +31,8 @@ func NewRingCommand(e *app.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ring",
 		Short: "show each member's share of the keys, or draw the ring",
-		Long: `ring prints the share of the key space that each member owns, and its ideal share by weight.
---svg writes a diagram of the ring.`,
+		Long: `ring prints the share of the key space of which each member is the first owner, and its ideal
+share by weight. --svg writes a diagram of the ring.`,
 		Example: "  clusterluck ring --svg ring.svg",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -59,9 +59,10 @@ func NewStatusCommand(e *app.Env) *cobra.Command {
 		Use:   "status",
 		Short: "show the status of each member, and whether the ring has converged",
 		Long: `status shows one node's view of the cluster. The first line reports whether the live members
-have the same ring. OWNS is the member's share of the keys in that ring, RTT is the ping time from
-the connected node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay
-if the direct path to a member is broken. STATE also shows whether a member is draining or drained.
+have the same ring. OWNS is the share of the keys of which the member is the first owner, RTT is the
+ping time from the connected node, and QUEUE is the number of casts queued for the member. LAST SEEN
+names the relay if the direct path to a member is broken. STATE also shows whether a member is
+draining or drained.
 If there are pools, POOLS lists those of each live member, and a second table has each pool's shares.
 To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
@@ -186,7 +187,11 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 	if _, err := s.AddLayout(grid).WriteTo(w); err != nil {
 		return err
 	}
-	return report.WritePools(w, s.Pools)
+	if err := report.WritePools(w, s.Pools); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(w, "\nOWNS counts only the first owner of each key, not its other replicas.\n")
+	return err
 }
 
 func lastSeen(e *app.Env, asked string, m memberStatus) string {

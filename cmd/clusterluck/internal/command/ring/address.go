@@ -34,7 +34,7 @@ func (r *request) parseTriples(args []string) error {
 		} else if strings.HasPrefix(host, "[") {
 			host = strings.Trim(host, "[]")
 		}
-		r.nodes = append(r.nodes, membership.Node{ID: id, Addr: net.JoinHostPort(host, port), Weight: r.weight})
+		r.nodes = append(r.nodes, membership.Node{ID: id, Addr: net.JoinHostPort(host, port), Weight: r.weight, Zone: r.zone})
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (r *request) parseNodes(args []string) error {
 		if err != nil {
 			return err
 		}
-		node.Weight = r.weight
+		node.Weight, node.Zone = r.weight, r.zone
 		r.nodes = append(r.nodes, node)
 	}
 	return nil
@@ -75,7 +75,7 @@ func (r *request) parseMeet(args []string) error {
 
 // parseUpdate parses ID [HOST:PORT] WEIGHT, or ID HOST PORT [WEIGHT].
 func (r *request) parseUpdate(args []string) error {
-	if len(args) == 2 || len(args) == 3 && app.HasPort(args[1]) && !strings.HasSuffix(args[1], ":"+args[2]) {
+	if len(args) <= 2 || len(args) == 3 && app.HasPort(args[1]) && !strings.HasSuffix(args[1], ":"+args[2]) {
 		return r.parseWeighted(args)
 	}
 	r.weight = membership.DefaultWeight
@@ -89,8 +89,17 @@ func (r *request) parseUpdate(args []string) error {
 	return r.parseTriples(args)
 }
 
-// parseWeighted parses an ID, an optional address in either form, and a weight.
+// parseWeighted parses an ID, an optional address in either form, and a weight. With a zone, the
+// weight may be omitted after an ID or HOST:PORT.
 func (r *request) parseWeighted(args []string) (err error) {
+	switch {
+	case r.zone != "" && len(args) == 1:
+		r.nodes = []membership.Node{{ID: args[0], Zone: r.zone}}
+		return nil
+	case r.zone != "" && len(args) == 2 && app.HasPort(args[1]):
+		return r.parseNodes(args)
+	}
+
 	if len(args) < 2 || len(args) > 4 {
 		return cli.Usagef("got %q, want ID WEIGHT or ID HOST:PORT WEIGHT", args)
 	}
@@ -101,7 +110,7 @@ func (r *request) parseWeighted(args []string) (err error) {
 	if len(args) > 1 {
 		return r.parseNodes(args)
 	}
-	r.nodes = []membership.Node{{ID: args[0], Weight: r.weight}}
+	r.nodes = []membership.Node{{ID: args[0], Weight: r.weight, Zone: r.zone}}
 	return nil
 }
 

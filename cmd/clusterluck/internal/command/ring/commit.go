@@ -30,7 +30,7 @@ func NewCommitCommand(e *app.Env) *cobra.Command {
 		Use:   "commit",
 		Short: "apply the most recent plan",
 		Long: `commit applies the change saved by the most recent plan command, in one step. It fails if the
-ring has changed since the plan was made.` + drainHelp,
+ring has changed since the plan was made. It first repeats the plan's effect on replicas, on stderr.` + drainHelp,
 		Example: "  clusterluck plan remove ams-2\n  clusterluck commit --yes",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,6 +40,9 @@ ring has changed since the plan was made.` + drainHelp,
 			}
 			p, err := readPlan(path)
 			if err != nil {
+				return err
+			}
+			if err := writeReplicas(e.Stderr, p); err != nil {
 				return err
 			}
 			question := fmt.Sprintf("%s, which moves %s of all keys", p.deeds(), cli.Percent(p.Moved))
@@ -95,13 +98,24 @@ func commit(ctx context.Context, e *app.Env, o membership.Operator, p plan, path
 func (p plan) deeds() string {
 	var deeds []string
 	for _, s := range p.Steps {
-		deed := s.Do + " " + cli.Safe(s.ID)
-		if s.Do == "update" {
-			deed = fmt.Sprintf("set the weight of %s to %d", cli.Safe(s.ID), s.Weight)
-		}
-		deeds = append(deeds, deed)
+		deeds = append(deeds, s.deed())
 	}
 	return strings.Join(deeds, ", ")
+}
+
+func (s planStep) deed() string {
+	id, zone := cli.Safe(s.ID), cli.Safe(s.Zone)
+	switch {
+	case s.Do != "update" && s.Zone == "":
+		return s.Do + " " + id
+	case s.Do != "update":
+		return fmt.Sprintf("%s %s in zone %s", s.Do, id, zone)
+	case s.Zone == "":
+		return fmt.Sprintf("set the weight of %s to %d", id, s.Weight)
+	case s.Weight == 0:
+		return fmt.Sprintf("set the zone of %s to %s", id, zone)
+	}
+	return fmt.Sprintf("set the weight of %s to %d and its zone to %s", id, s.Weight, zone)
 }
 
 // planFile returns the path of the saved plan.

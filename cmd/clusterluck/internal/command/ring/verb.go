@@ -11,11 +11,13 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -32,6 +34,7 @@ type verb struct {
 	force bool                           // has --force
 	exits bool                           // takes nodes out of the ring, and has --discard
 	sized bool                           // has --weight
+	zoned bool                           // has --zone
 	parse func(*request, []string) error // sets request.nodes; nil if the arguments name no nodes
 	do    func(context.Context, *client.Client, *request) (data any, err error)
 }
@@ -44,6 +47,7 @@ type request struct {
 	args   []string
 	nodes  []membership.Node // the nodes that args name, if any
 	weight int               // 0: not given
+	zone   string            // empty: not given
 	note   func(format string, args ...any)
 
 	discard  bool
@@ -96,7 +100,8 @@ func newVerb(e *app.Env, v verb) *cobra.Command {
 		Example:     "  clusterluck " + strings.ReplaceAll(v.try, "\n", "\n  clusterluck "),
 		Annotations: map[string]string{app.OtherForm: v.other},
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) < v.least {
+			zoneOnly := r.zone != "" && !v.sized && len(args) == 1 // update needs no weight then
+			if len(args) < v.least && !zoneOnly {
 				return cli.Usagef("missing required argument: usage: %s", v.use)
 			}
 			return nil
@@ -137,7 +142,17 @@ func newVerb(e *app.Env, v verb) *cobra.Command {
 	if v.sized {
 		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight)")
 	}
+	if v.zoned {
+		r.zoneFlag(cmd.Flags())
+	}
 	return cmd
+}
+
+// zoneFlag defines --zone. It ignores CLUSTERLUCK_ZONE and the config file, which hold the zone
+// of the node that serve runs on this machine.
+func (r *request) zoneFlag(flags *pflag.FlagSet) {
+	flags.StringVar(&r.zone, "zone", "", "failure domain of the nodes, such as a rack (default a member's current zone, or a new node's own)")
+	settings.Own(flags, "zone")
 }
 
 // writeReply prints the node's reply to a verb, and returns the error that determines the exit

@@ -35,22 +35,25 @@ that the command was accepted. The exit code and stderr report whether the nodes
 		},
 		{
 			use: "insert ID HOST:PORT", other: "insert ID HOST PORT", short: "insert a node into the ring",
-			try: "insert ams-3 10.0.0.9:7022 --weight 6", least: 2, most: 3, force: true, sized: true, parse: (*request).parseNodes, do: insert,
+			try: "insert ams-3 10.0.0.9:7022 --weight 6", least: 2, most: 3, force: true, sized: true, zoned: true,
+			parse: (*request).parseNodes, do: insert,
 			long: `insert adds a node to the ring, even if the node is not running. It does nothing if the ID is
-already in the ring.`,
+already in the ring. Without --zone, the node declares its configured zone once it is reached,
+which is a second change of the ring.`,
 		},
 		{
 			use: "minsert ID HOST:PORT [ID HOST:PORT]...", other: "minsert ID HOST PORT [ID HOST PORT]...",
 			short: "insert several nodes into the ring in one step",
-			try:   "minsert ams-4 10.0.0.10:7022 ams-5 10.0.0.11:7022", least: 2, most: every, force: true, sized: true,
+			try:   "minsert ams-4 10.0.0.10:7022 ams-5 10.0.0.11:7022", least: 2, most: every, force: true, sized: true, zoned: true,
 			parse: (*request).parseNodes, do: insert,
 		},
 		{
-			use: "update ID [HOST:PORT] WEIGHT", other: "update ID HOST PORT [WEIGHT]", short: "change the weight of a node",
-			try: "update ams-3 9", least: 2, most: 4, force: true, parse: (*request).parseUpdate, do: update,
+			use: "update ID [HOST:PORT] WEIGHT", other: "update ID HOST PORT [WEIGHT]", short: "change the weight or zone of a node",
+			try: "update ams-3 9", least: 2, most: 4, force: true, zoned: true,
+			parse: (*request).parseUpdate, do: update,
 			long: `update sets a node's weight. A node that is not in the ring is inserted if you give its address,
-and is an error otherwise. In the second form, the weight defaults to 3. To preview the keys that
-would move, use plan update.`,
+and is an error otherwise. With --zone, you can omit the weight of the first form to keep it. In the
+second form, the weight defaults to 3. To preview the keys that would move, use plan update.`,
 		},
 		{
 			use: "remove ID", other: "remove ID HOST PORT", short: "remove a node from the ring",
