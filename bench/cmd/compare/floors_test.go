@@ -17,7 +17,10 @@ func TestFloorsNameRowsOfThePages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !regexp.MustCompile(`(?m)^\| (?:` + f.rows + `) \|`).Match(page) {
+		data, _ := os.ReadFile("../../../docs/benchmarks/data/" + f.group + ".csv") // a table need not have one
+		onPage := regexp.MustCompile(`(?m)^\| (?:` + f.rows + `) \|`).Match(page)
+		inData := regexp.MustCompile(`(?m)^"?(?:` + f.rows + `)"?,clusterluck,`).Match(data)
+		if !onPage && !inData {
 			t.Errorf("the page of %s has no row %q", f.group, f.rows)
 		}
 	}

@@ -12,8 +12,8 @@
 //	-nodes N     cluster size of the membership benchmarks; adds the benchmark "growth"
 //	-joins R     joins per second in that benchmark (default 10)
 //	-json        write JSON instead of a table
-//	-md FILE     also write the results, without the goals, into a Markdown file, and the
-//	             other contenders' measurements into the directory data next to it
+//	-md FILE     also write the headline rows and the rows that we lose into a Markdown file,
+//	             and the other measurements into the directory data next to it
 //	-list        list the benchmarks and their goals without running them
 //
 // The table goes to standard output, and progress to standard error. A row has a goal,
@@ -233,7 +233,7 @@ func list(c config, w io.Writer) {
 func (c config) compare(stdout, stderr io.Writer) (report.Report, error) {
 	r := report.Report{
 		Command: strings.Join(append([]string{"go -C bench run ./cmd/compare"}, c.args...), " "),
-		Count:   c.count, Quick: c.quick, Machine: report.ThisMachine(), Caveats: make(map[string]string),
+		Count:   c.count, Quick: c.quick, Machine: report.ThisMachine(), Caveats: make(map[string]string), Headline: isHeadline,
 	}
 	if _, err := readDoc(c.md); err != nil {
 		return r, err

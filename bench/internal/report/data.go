@@ -15,7 +15,7 @@ func dataFile(table string) string { return "data/" + table + ".csv" }
 // measurements that the page omits. If a table omits none, its earlier file is removed.
 func (r Report) WriteData(dir string) error {
 	for _, table := range r.tables() {
-		if err := writeRecords(filepath.Join(dir, dataFile(table)), furtherRecords(r.rowsOf(table))); err != nil {
+		if err := writeRecords(filepath.Join(dir, dataFile(table)), r.furtherRecords(r.rowsOf(table))); err != nil {
 			return err
 		}
 	}
@@ -41,18 +41,32 @@ func writeRecords(path string, records [][]string) error {
 	return errors.Join(err, f.Close())
 }
 
-// furtherRecords returns a record for each measurement that the table of results omits.
-func furtherRecords(rows []Row) (records [][]string) {
+// furtherRecords returns a record for each measurement that the table of results omits. For a row
+// that it does not show, our record has the row's note, and the counterpart's has the ratio.
+func (r Report) furtherRecords(rows []Row) (records [][]string) {
 	described := descriptions(rows)
 	for _, row := range rows {
-		_, rest := row.markdown(described)
-		for _, p := range rest {
-			record := []string{row.Work, p.Name, Number(p.Value), Number(p.Low), Number(p.High), row.Unit, p.Note}
-			if p.Value.None() {
-				record = []string{row.Work, p.Name, "", "", "", "", p.Note}
+		ours, other, rest := row.split(described)
+		if !r.shows(row) {
+			ours.Note = row.Note
+			records = append(records, row.record(ours))
+			if ratio := row.quotient(other.Value); ratio != "-" {
+				other.Note = "clusterluck is " + ratio
 			}
-			records = append(records, record)
+			if other.Name != "" {
+				records = append(records, row.record(other))
+			}
+		}
+		for _, p := range rest {
+			records = append(records, row.record(p))
 		}
 	}
 	return records
+}
+
+func (r Row) record(p Value) []string {
+	if p.Value.None() {
+		return []string{r.Work, p.Name, "", "", "", "", p.Note}
+	}
+	return []string{r.Work, p.Name, Number(p.Value), Number(p.Low), Number(p.High), r.Unit, p.Note}
 }

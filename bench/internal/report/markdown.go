@@ -43,10 +43,10 @@ func (r Report) Splice(doc string) (string, error) {
 func (r Report) Markdown(table string) string {
 	rows := r.rowsOf(table)
 	described := descriptions(rows)
+	shown := slices.DeleteFunc(slices.Clone(rows), func(row Row) bool { return !r.shows(row) })
 	var results []string
-	for _, row := range rows {
-		result, _ := row.markdown(described)
-		results = append(results, result)
+	for _, row := range shown {
+		results = append(results, row.markdown(described))
 	}
 	var b strings.Builder
 	section := func(head string, lines []string) {
@@ -62,9 +62,9 @@ func (r Report) Markdown(table string) string {
 		b.WriteString("\n" + cmp.Or(r.Caveats[table], caveats) + reading)
 	}
 	section("| benchmark | clusterluck | compared with | clusterluck is |\n|---|---|---|---|\n", results)
-	section("Notes:\n\n", notes(rows))
-	if len(furtherRecords(rows)) > 0 {
-		fmt.Fprintf(&b, "\n[%s.csv](%s) has the other contenders' measurements.\n", table, dataFile(table))
+	section("Notes:\n\n", notes(shown))
+	if len(r.furtherRecords(rows)) > 0 {
+		fmt.Fprintf(&b, "\n[%s.csv](%s) has the other measurements.\n", table, dataFile(table))
 	}
 	section("| contender | kind | description |\n|---|---|---|\n", legend(described))
 	return b.String()
@@ -88,9 +88,19 @@ Values are medians, with the lowest and highest round in parentheses. A ratio is
 its range over rounds in which both ran in turn. A range that includes 1 shows no clear difference.
 `
 
-// markdown returns the row's line in the table of results, and the contenders that
-// this line does not cover. Those keep a note only if it is specific to the row.
-func (r Row) markdown(described []Value) (result string, rest []Value) {
+// markdown returns the row's line in the table of results.
+func (r Row) markdown(described []Value) string {
+	ours, other, _ := r.split(described)
+	compared := cmp.Or(other.Name, "-")
+	if !other.Value.None() {
+		compared += " " + r.ranged(other)
+	}
+	return fmt.Sprintf("| %s | %s | %s | %s |\n", r.Work, r.ranged(ours), compared, r.quotient(other.Value))
+}
+
+// split returns the two measurements that the row compares, and those of the other contenders.
+// The latter keep a note only if it is specific to the row.
+func (r Row) split(described []Value) (ours, other Value, rest []Value) {
 	peers := slices.Clone(r.Peers)
 	remark := func(p Value) string {
 		if slices.ContainsFunc(described, func(d Value) bool { return d.Name == p.Name && d.Note == p.Note }) {
@@ -98,31 +108,25 @@ func (r Row) markdown(described []Value) (result string, rest []Value) {
 		}
 		return p.Note
 	}
-	// take formats n, and removes the contender that it belongs to from peers.
-	take := func(n Num) string {
+	// take returns n with its range, and removes the contender that it belongs to from peers.
+	take := func(name string, n Num) Value {
+		v := Value{Name: name, Value: n, Low: None(), High: None()}
 		i := slices.IndexFunc(peers, func(p Value) bool { return p.Value == n && remark(p) == "" })
-		if i < 0 {
-			return r.value(n)
+		if i >= 0 {
+			v.Low, v.High = peers[i].Low, peers[i].High
+			peers = slices.Delete(peers, i, i+1)
 		}
-		text := r.ranged(peers[i])
-		peers = slices.Delete(peers, i, i+1)
-		return text
+		return v
 	}
-	name, base := r.Rival, r.RivalValue
-	if r.Base != "" {
-		name, base = r.Base, r.BaseValue
-	}
-	ours, other := take(r.Ours), cmp.Or(name, "-")
-	if !base.None() {
-		other += " " + take(base)
-	}
+	ours = take("clusterluck", r.Ours)
+	other = take(r.counterpart())
 	for _, p := range peers {
 		p.Note = remark(p)
 		if !p.Value.None() || p.Note != "" {
 			rest = append(rest, p)
 		}
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s |\n", r.Work, ours, other, r.quotient(base)), rest
+	return ours, other, rest
 }
 
 // ranged formats the value of a contender, with its range if the rounds differ.
@@ -140,10 +144,7 @@ const minRounds = 3
 // printed, so that a reader gets the same result. Goals use the median of the rounds'
 // ratios instead, which is less sensitive to a change in the machine's speed.
 func (r Row) quotient(base Num) string {
-	printed := func(n Num) Num {
-		f, _ := strconv.ParseFloat(Number(n), 64) // "-" yields 0
-		return Num(f)
-	}
+
 	q, low, high := printed(r.Ours)/printed(base), r.RatioLow, r.RatioHigh
 	if len(r.Ratios) < minRounds || q.None() || q == 0 {
 		return "-"

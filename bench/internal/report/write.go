@@ -22,6 +22,9 @@ type Report struct {
 	Rows    []Row   `json:"rows"`
 	// Caveats is the text above the tables of groups that have their own.
 	Caveats map[string]string `json:"-"`
+	// Headline reports whether a page shows a row of a table even if we do not lose it. By default it
+	// shows every row.
+	Headline func(table, row string) bool `json:"-"`
 }
 
 // Failed returns the names of the rows that do not reach their floors.
