@@ -62,10 +62,12 @@ func Example_zones() {
 		log.Fatal(err)
 	}
 
-	fmt.Println(ring.AppendOwners(nil, "user:7", 3))
-	fmt.Println(ring.AppendBalancedOwners(nil, "user:7", 3)) // evenly over the zones
+	fmt.Println(ring.AppendZoneOwners(nil, "user:7", 2)) // in distinct zones
+	fmt.Println(ring.AppendOwners(nil, "user:7", 2))     // ignores zones
+	fmt.Println(ring.AppendBalancedOwners(nil, "user:7", 3))
 	// Output:
-	// [fra-1 fra-2 ams-2]
+	// [fra-1 ams-2]
+	// [fra-1 fra-2]
 	// [fra-1 ams-2 fra-2]
 }
 

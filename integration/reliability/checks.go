@@ -31,7 +31,7 @@ var checks = []check{
 		command: "go run ./membership/internal/sim/cmd -family statefulset -n 3000 -json /dev/stdout",
 		shown:   "{seeds} clusters, {pods stopped} pods stopped, {partitions} partitions"},
 	{name: "membership-database",
-		what:    "The same holds for a model of the replicas of `service.Start`",
+		what:    "The same holds for a model of the instances of `service.Start`",
 		command: "go run ./membership/internal/sim/cmd -family database -n 3000 -json /dev/stdout",
 		shown:   "{seeds} clusters, {pods stopped} pods stopped, {partitions} partitions"},
 	{name: "membership-model", alias: "search",

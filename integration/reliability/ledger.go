@@ -66,12 +66,13 @@ func (l ledger) writePage(top string) error {
 
 const intro = `# Reliability
 
-This page records the latest run of each check, with its date and commit. A row says nothing about later changes to the code.
+This page records the latest run of each check, with its date. A row says nothing about later changes to the code;
+[the ledger](integration/reliability/ledger.json) has the commit of each run, and all its counts.
 A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation; the other checks only tell whether there was one.
 A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
-| check | claim | tested with | violations | date | commit |
-|---|---|---|---|---|---|
+| check | claim | tested with | violations | date |
+|---|---|---|---|---|
 `
 
 const limits = `
@@ -79,16 +80,15 @@ const limits = `
 
 A new range of seeds can fail for these reasons, even where its row shows no violation:
 
-- **An operator's change to the ring can fail, be lost or be undone during a fork**, in which two sides of a partition have evicted each other.
-  The cluster still converges. About one seed of membership-forks in 9,000 meets this limit (2 of 17,999), so about one range of 3,000 in four fails.
-- **A node that changes sides in a fork can remain a cluster of its own**, if the member through which it joins is evicted at that moment.
-  A meeting repairs that. Of 78,322 seeds of the simulator, one of membership-seeds met this limit.
-- **A node that has left can be forgotten early**, after a partition that outlasts ` + "`ForgetAfter`" + `. No key moves, and the ring ends with the
-  right members. Of 191,337 seeds of the simulator, one of membership-database met this limit.
-- **A call among separated replicas can time out** without any fault, while [another replica runs jobs of its key](docs/reference/networks.md#without-a-network).
+- **An operator's change to the ring can fail, be lost or be undone** during [a fork](docs/how-to/evict-members.md#if-both-sides-evict).
+  About one seed of membership-forks in 9,000 meets this limit, so about one range of 3,000 in four fails.
+- **A node that changes sides in a fork can remain a cluster of its own.** About one seed of the simulator in 80,000 meets this limit, in its family ` + "`seeds`" + `.
+- **A node that has left can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)**, after a long partition.
+  About one seed of the simulator in 190,000 meets this limit, in the check membership-database.
+- **A call among separated instances can time out** without any fault, while [another instance runs jobs of its key](docs/reference/networks.md#without-a-network).
   That occasionally fails one of the entities' schedules without faults.
 
-[Testing](docs/internals/testing.md#limits-of-the-protocol) describes the limits of membership.
+[Testing](docs/internals/testing.md#limits-of-the-protocol) explains how the simulator reports the first three.
 
 ### Misjudged sides
 
@@ -99,7 +99,7 @@ It is a violation only if the node knew that its side was larger, or if the clus
 const usage = `
 ## Repeating a check
 
-` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
+` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row.
 Each run of the simulator draws a new range of seeds. The ledger has the first seed, which the flag ` + "`-from`" + ` takes to replay the range.
 A seed that has led to a fix becomes a regression test.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check.
@@ -118,11 +118,11 @@ func (l ledger) markdown() string {
 	for _, c := range checks {
 		i := slices.IndexFunc(l, func(e entry) bool { return e.Check == c.name })
 		if i < 0 {
-			fmt.Fprintf(&b, "| %s | %s | not run yet | | | |\n", c.name, c.what)
+			fmt.Fprintf(&b, "| %s | %s | not run yet | | |\n", c.name, c.what)
 			continue
 		}
 		e := l[i]
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", c.name, c.what, e.summary(c), e.violations(), e.Date, e.Commit)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", c.name, c.what, e.summary(c), e.violations(), e.Date)
 	}
 	b.WriteString(limits + usage + "```sh\n")
 	for _, e := range l {
