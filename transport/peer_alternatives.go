@@ -4,7 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
 // alternatives are the tests of the routes that could replace a silent link. A dead connection
@@ -44,7 +45,7 @@ func (l *link) testAlternatives() *alternatives {
 // justifies one.
 func (l *link) mayTestDirect() bool {
 	calm := l.k.now() < l.k.relay.calmUntil.Load()
-	return !l.isRelayed() && l.canRetire() && (!calm || l.calls.len() > 0)
+	return !l.isRelayed() && l.canRetire() && (!calm || l.calls.holdsUpCaller())
 }
 
 func (a *alternatives) start(test func() bool) {
@@ -54,7 +55,7 @@ func (a *alternatives) start(test func() bool) {
 
 // testDirect uses an echo, because a path that drops large packets passes a handshake.
 func (a *alternatives) testDirect(ctx context.Context, addr string) bool {
-	if a.link.testDirect(ctx, addr) != nil {
+	if a.link.testDirect(ctx, addr, session.FullEcho) != nil {
 		return false
 	}
 	a.direct.Store(&route{id: a.link.peer.id, addr: addr})
@@ -97,10 +98,7 @@ func (a *alternatives) await() bool {
 // best returns the route for the next link, after await has reported true. The direct path is
 // preferred, unless it has broken recently: it may pass every test, and then lose each connection.
 func (a *alternatives) best() route {
-	p := a.link.peer
-	p.mu.Lock()
-	relapse := p.history.BrokeRecently(time.Now())
-	p.mu.Unlock()
+	relapse := a.link.peer.brokeRecently()
 	direct, other := a.direct.Load(), a.other.Load()
 	if direct == nil || relapse && other != nil {
 		return *other

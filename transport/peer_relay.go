@@ -21,6 +21,7 @@ type route struct {
 
 	connected *atomic.Bool // if not nil, set when the handshake begins
 	retry     bool         // the previous dial failed on every path
+	raced     bool         // the direct path had a head start, and was not known to fail
 	purpose   session.Purpose
 	observer  handshakeObserver // may be nil
 }
@@ -111,6 +112,7 @@ func (p *peer) dialAny(ctx context.Context, addr string) error {
 	p.mu.Unlock()
 	s.try = func(ctx context.Context, r route) error {
 		r.retry, r.purpose = s.previous != nil, purpose
+		r.raced = s.order == directFirst && !r.retry
 		_, err := p.k.dial(ctx, r)
 		return err
 	}
@@ -223,7 +225,13 @@ func (s *search) tryRelays(ctx context.Context) (reached bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, max(dialTimeout-after/2, 2*after))
 	defer cancel()
 	var failures []string
-	for _, via := range s.relays() {
+	relays := s.relays()
+	for i, via := range relays {
+		if i == len(relays)-1 {
+			// A request for a relay does not hasten the test of a silent link, but no other is left.
+			s.k.Suspect(via)
+		}
+
 		r := route{id: s.id, addr: s.addr, via: via}
 		err := s.try(ctx, r)
 		if err == nil || reasonDial(err) == reasonStatus {

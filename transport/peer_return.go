@@ -43,17 +43,28 @@ func (l *link) tendRelayed(r route) {
 		wait = 1 // the node may have restarted between the direct dial and the relay's
 	}
 	wait = max(wait, int(l.peer.shunnedFor()/k.relay.After))
-	l.returnToDirect(ctx, wait, r.addr)
+
+	// A direct dial that loses one SYN loses the race against a relay. That dial would have accepted
+	// the path without any echo, and a full one costs as many bytes as minutes of gossip.
+	echo := session.FullEcho
+	if r.raced && !l.peer.brokeRecently() {
+		echo = session.ShortEcho
+	}
+	l.returnToDirect(ctx, wait, r.addr, echo)
 }
 
 // returnToDirect tests the direct path until it works, and then moves the traffic of l there.
-// The first test comes after wait times Relay.After.
-func (l *link) returnToDirect(ctx context.Context, wait int, addr string) {
+// The first test comes after wait times Relay.After, and has an echo of the given size. All later
+// ones have a full echo.
+func (l *link) returnToDirect(ctx context.Context, wait int, addr string, echo int) {
 	k, p := l.k, l.peer
 	warned := false
 	for every := directEvery; p.awaitProbe(ctx, wait, addr) && !l.retired.Load(); wait = every {
 		addr = p.address()
-		switch err := l.testDirect(ctx, addr); {
+		err := l.testDirect(ctx, addr, echo)
+		echo = session.FullEcho
+
+		switch {
 		case ctx.Err() != nil || !l.isAlive() || l.retired.Load():
 		case err == nil:
 			l.retire(retireHealed)
@@ -95,9 +106,9 @@ func (p *peer) awaitProbe(ctx context.Context, n int, addr string) bool {
 // errNarrow reports a path on which a handshake succeeded, and an echo test failed.
 var errNarrow = errors.New("echo test failed")
 
-// testDirect tests the direct path to the peer of l, without creating a link. The error wraps
-// [session.ErrNoEcho] if the peer answered, but supports only the handshake.
-func (l *link) testDirect(ctx context.Context, addr string) error {
+// testDirect tests the direct path to the peer of l with an echo of the given size, without creating
+// a link. The error wraps [session.ErrNoEcho] if the peer answered, but supports only the handshake.
+func (l *link) testDirect(ctx context.Context, addr string, echo int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, ErrTimeout)
 	defer cancel()
 	r := route{id: l.peer.id, addr: addr, purpose: session.PurposeEcho}
@@ -116,7 +127,7 @@ func (l *link) testDirect(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.Echo(ctx); err != nil {
+	if err := s.Echo(ctx, echo); err != nil {
 		return fmt.Errorf("%w: %w", errNarrow, err)
 	}
 	return nil

@@ -51,7 +51,7 @@ type Local struct {
 	// payload would be too long. The default is an ordinary connection.
 	Purpose Purpose
 
-	// Echoes reports that the caller of Respond calls [Session.Echo] for a session with
+	// Echoes reports that the caller of Respond calls [Session.ReturnEcho] for a session with
 	// [PurposeEcho]. By default the initiator of such a session gets [ErrNoEcho].
 	Echoes bool
 

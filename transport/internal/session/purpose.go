@@ -18,24 +18,34 @@ const (
 	PurposeReplace Purpose = 2
 )
 
-// echoLen is the size of an echo test's record. It exceeds a jumbo frame, so the record needs
-// packets of the path's full size.
-const echoLen = 16 << 10
+// The sizes of an echo test's record.
+const (
+	// FullEcho exceeds a jumbo frame, so the record needs packets of the path's full size.
+	FullEcho = 16 << 10
+
+	// ShortEcho exceeds an Ethernet frame. It finds a tunnel that drops full-size packets, but
+	// not a path that drops only jumbo frames.
+	ShortEcho = 1600
+)
 
 // Purpose returns the purpose that the initiator stated.
 func (s *Session) Purpose() Purpose { return s.purpose }
 
 // Echo tests whether the path delivers large packets in both directions, which a handshake
-// does not show. Both ends call it: the initiator sends a record, and the responder returns
-// it. Echo fails when ctx is done, and always closes the session.
-func (s *Session) Echo(ctx context.Context) error {
+// does not show. The initiator calls it to send a record of the given size, and the responder
+// calls [Session.ReturnEcho]. Both fail when ctx is done, and always close the session.
+func (s *Session) Echo(ctx context.Context, size int) error {
+	return s.closeAfter(ctx, func() error { return s.requestEcho(size) })
+}
+
+// ReturnEcho returns the record that the initiator's [Session.Echo] sends.
+func (s *Session) ReturnEcho(ctx context.Context) error { return s.closeAfter(ctx, s.returnEcho) }
+
+func (s *Session) closeAfter(ctx context.Context, exchange func() error) error {
 	defer s.Close()
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
-	exchange := s.returnEcho
-	if s.peer.Initiator {
-		exchange = s.requestEcho
-	}
+
 	err := exchange()
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -43,16 +53,16 @@ func (s *Session) Echo(ctx context.Context) error {
 	return err
 }
 
-func (s *Session) requestEcho() error {
-	if err := s.writeRecord(make([]byte, echoLen)); err != nil {
+func (s *Session) requestEcho(size int) error {
+	if err := s.writeRecord(make([]byte, size)); err != nil {
 		return err
 	}
 	got, err := s.Read(nil)
 	if err != nil {
 		return err
 	}
-	if len(got) != echoLen {
-		return fmt.Errorf("got an echo of %d bytes, want %d: %w", len(got), echoLen, ErrRecord)
+	if len(got) != size {
+		return fmt.Errorf("got an echo of %d bytes, want %d: %w", len(got), size, ErrRecord)
 	}
 	return nil
 }
