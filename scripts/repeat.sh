@@ -93,7 +93,10 @@ for group; do
 	all)
 		listed=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' work)
 		dirs=()
-		while read -r dir; do dirs+=("${dir#"$PWD"/}"); done <<<"$listed"
+		while read -r dir; do
+			[ "$dir" != "$PWD" ] || dir=.
+			dirs+=("${dir#"$PWD"/}")
+		done <<<"$listed"
 		build "${dirs[@]}"
 		repeat all "$passes" '' "${dirs[@]}"
 		;;
