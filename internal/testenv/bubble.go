@@ -16,11 +16,12 @@ const longestPause = 2 * time.Hour
 
 // Bubble is like [synctest.Test], but keeps the clock running after the test and its cleanups, for as
 // long as work of the test remains. Such work is a goroutine that runs code of a test file, or that
-// a test file started: a handler that sleeps, for example, or the commit of a slow store.
+// a test file started, such as a slow handler. So is any goroutine in [time.Sleep], as a write to
+// SQLite is while it waits for the file's lock.
 //
-// The clock otherwise stops with the test, and a goroutine that is asleep then makes the whole
-// test binary panic. That still happens if only goroutines of the product remain, because they have
-// leaked, or if the test's work does not end within two hours.
+// The clock otherwise stops with the test, and a goroutine that waits for it then makes the whole
+// test binary panic. That still happens if the only goroutines that remain are the product's, and
+// wait for anything else, because they have leaked. It also happens after two hours.
 func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -48,7 +49,10 @@ func hasWork(stacks string) bool {
 	bubble := bubbleLabel.FindString(goroutines[0])
 	for _, stack := range goroutines[1:] {
 		awaitsBubble := strings.Contains(stack, "testing/synctest.Test(")
-		if bubbleLabel.FindString(stack) == bubble && strings.Contains(stack, "_test.go:") && !awaitsBubble {
+		if bubbleLabel.FindString(stack) != bubble || awaitsBubble {
+			continue
+		}
+		if strings.Contains(stack, "_test.go:") || strings.Contains(stack, "\ntime.Sleep(") {
 			return true
 		}
 	}
