@@ -3,125 +3,119 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A client reads and writes through a cluster member, which need not be a replica of
-// the key.
-type client struct{ node *membership.Cluster }
+// The functions of this file run on any member, which need not be a replica of the key.
 
-// get reads a key from a quorum of its replicas. It returns no value, one value, or
-// several concurrent ones. Pass seen to put or remove to replace exactly these values.
-//
-// Reads are monotonic: get returns only after a quorum has stored its result, so a
-// later get returns the same values or newer ones.
-func (c client) get(ctx context.Context, key string) (values []string, seen vectorclock.Clock, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
-	defer cancel()
-	ring, owners := locate(c.node, key)
-	var all siblings
-	answers := make(map[string]siblings)
-	var errs []error
-	for owner, r := range genserver.MultiCall[[]byte](ctx, c.node.Kernel(), owners, "get", entry{Ring: ring, Key: key}) {
-		var s siblings
-		if r.Err == nil {
-			s, r.Err = codec.Decode(r.Reply)
+// requestTimeout limits the retries of one step of a read or a write.
+const requestTimeout = 5 * time.Second
+
+var errQuorum = errors.New("too few replicas of the key have replied")
+
+// get reads a key from a quorum of its replicas. Pass the result's Context to put to replace its values.
+func get(ctx context.Context, node *membership.Cluster, key string) (versions, error) {
+	replies, err := askQuorum(ctx, node, "get", request{Key: key})
+	if err != nil {
+		return versions{}, err
+	}
+	all := versions{replies[0].Clone()}
+	all.Sync(&replies[1].Siblings)
+	if replies[0].Same(&replies[1].Siblings) {
+		return all, nil
+	}
+
+	// Read repair. Waiting for it ensures that no later read returns older values.
+	_, err = askQuorum(ctx, node, "merge", request{Key: key, State: all})
+	return all, err
+}
+
+// put replaces the values that seen covers, and returns once a quorum has the write on disk. The empty
+// value deletes them. After an error, the write may still take effect.
+func put(ctx context.Context, node *membership.Cluster, key, value string, seen vectorclock.Clock) error {
+	// One replica gives the write its dot. If that replica is only slow, the value gets a second dot.
+	var replies []versions
+	err := route(ctx, node, key, func(ring string, replicas []string) (err error) {
+		for _, id := range replicas {
+			replies, err = ask(ctx, node, []string{id}, 1, "put", request{Ring: ring, Key: key, Value: value, Seen: seen})
+			if err == nil || errors.Is(err, errLarge) {
+				break
+			}
 		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = askQuorum(ctx, node, "merge", request{Key: key, State: replies[0]})
+	return err
+}
+
+// askQuorum sends a request to the replicas of its key, and returns the replies of a quorum.
+func askQuorum(ctx context.Context, node *membership.Cluster, event string, q request) (replies []versions, err error) {
+	err = route(ctx, node, q.Key, func(ring string, replicas []string) error {
+		q.Ring = ring
+		replies, err = ask(ctx, node, replicas, quorum, event, q)
+		return err
+	})
+	return replies, err
+}
+
+// route calls f with the live replicas of a key, and the name of the ring that has selected them. It
+// repeats that while a replica is behind, or this node is.
+func route(ctx context.Context, node *membership.Cluster, key string, f func(ring string, replicas []string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for {
+		ring := node.Ring() // one snapshot for both the name and the replicas
+		if err := node.CheckRouting(); err != nil {
+			return err
+		}
+		var live []string
+		for _, id := range ring.AppendZoneOwners(nil, key, copies) {
+			if m, _ := node.Member(id); m.Status != membership.StatusDown && m.Status != membership.StatusStopped {
+				live = append(live, id)
+			}
+		}
+		if len(live) < quorum {
+			return errQuorum
+		}
+
+		err := f(nameOf(ring), live)
+		if !errors.Is(err, errBehind) || !sleep(ctx, 50*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// ask calls the replicas on the given nodes, and returns once need of them have replied.
+func ask(ctx context.Context, node *membership.Cluster, ids []string, need int, event string, q request) ([]versions, error) {
+	// A break out of MultiCall would cancel the call to the slowest replica, so a goroutine reads all results.
+	results := make(chan genserver.Result[versions], len(ids))
+	go func() {
+		defer close(results)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+		defer cancel()
+		for _, r := range genserver.MultiCall[versions](ctx, node.Kernel(), genserver.Refs("kv", ids...), event, q) {
+			results <- r
+		}
+	}()
+
+	var replies []versions
+	errs := []error{errQuorum}
+	for r := range results {
 		if r.Err != nil {
 			errs = append(errs, r.Err)
 			continue
 		}
-		all.Sync(&s)
-		if answers[owner] = s; len(answers) < quorum {
-			continue
-		}
-		// Read repair: update each stale replica. One that cannot be updated does not
-		// count toward the quorum.
-		for owner, s := range answers {
-			if s.Same(&all) {
-				continue
-			}
-			soon, cancel := context.WithTimeout(ctx, patience) // leaves time to use the third replica
-			_, err := genserver.Call[struct{}](soon, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)})
-			cancel()
-			if err != nil {
-				errs = append(errs, err)
-				delete(answers, owner)
-			}
-		}
-		if len(answers) == quorum {
-			break
+		replies = append(replies, r.Reply)
+		if len(replies) == need {
+			return replies, nil
 		}
 	}
-	if len(answers) < quorum {
-		return nil, seen, fmt.Errorf("get %q: %w", key, errors.Join(append(errs, errQuorum)...))
-	}
-	for _, v := range all.Values() {
-		if v, ok := strings.CutPrefix(v, "="); ok {
-			values = append(values, v)
-		}
-	}
-	slices.Sort(values)
-	return values, all.Context(), nil
-}
-
-// put writes a value that supersedes the values that get returned with seen. With the
-// zero clock it supersedes none. It returns nil once two replicas have the value on
-// disk. After an error the write may have been applied, so read the key before retrying.
-func (c client) put(ctx context.Context, key, value string, seen vectorclock.Clock) error {
-	return c.write(ctx, key, "="+value, seen)
-}
-
-// remove deletes the values that get returned with seen, by writing a tombstone.
-func (c client) remove(ctx context.Context, key string, seen vectorclock.Clock) error {
-	return c.write(ctx, key, "", seen)
-}
-
-// write sends a write to the first replica that accepts it, which coordinates the rest.
-func (c client) write(ctx context.Context, key, value string, seen vectorclock.Clock) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
-	defer cancel()
-	ring, owners := locate(c.node, key)
-	var errs []error
-	for _, owner := range owners {
-		_, err := genserver.Call[struct{}](ctx, c.node.Kernel(), owner, "put", write{ring, key, value, seen})
-		switch {
-		case errors.Is(err, errBehind), transport.NotDelivered(err):
-			errs = append(errs, err) // not applied, so try the next replica
-		case errors.Is(err, transport.ErrTimeout), errors.Is(err, transport.ErrNodeDown):
-			// The write may have been applied, and another replica would apply it again.
-			return fmt.Errorf("write %q: %w: %w", key, errQuorum, err)
-		default:
-			return err
-		}
-	}
-	return fmt.Errorf("write %q: %w", key, errors.Join(append(errs, errQuorum)...))
-}
-
-// wait blocks until the client's node has synced with the cluster and serves requests.
-func (c client) wait(ctx context.Context) error {
-	for ; ctx.Err() == nil; pause(ctx) {
-		rings, err := genserver.Call[int](ctx, c.node.Kernel(), "kv", "behind", struct{}{})
-		cut, cutErr := genserver.Call[int](ctx, c.node.Kernel(), "kv", "cut off", 0)
-		if err := errors.Join(err, cutErr); err != nil || rings+cut == 0 {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-// pause sleeps between retries.
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(patience / 20):
-	}
+	return nil, errors.Join(errs...)
 }

@@ -2,196 +2,172 @@ package main
 
 import (
 	"context"
-	"errors"
-	"os"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
 const (
-	copies   = 3               // replicas of each key
-	quorum   = 2               // replicas needed for a read or a write, so that any two quorums overlap
-	patience = 2 * time.Second // timeout for an unresponsive replica
-	syncTime = time.Minute     // interval of anti-entropy
-	sizeMax  = 1 << 20         // bytes per key; merged concurrent writes must still fit in a 16 MiB message
+	copies      = 3           // replicas of each key
+	quorum      = 2           // replicas needed for a read or a write, so that any two quorums overlap
+	callTimeout = time.Second // for the reply of one replica
+	maxSize     = 1 << 20     // bytes of one key's values; merged ones must still fit in a message
 )
 
-// These errors have codes, so errors.Is matches them across nodes. A write that fails
-// with errQuorum may still have been applied.
+// These errors have codes, so errors.Is matches them across nodes.
 var (
-	errBehind = genserver.NewError("kv-behind", "the node has not caught up with the ring")
-	errQuorum = genserver.NewError("kv-quorum", "too few owners of the key are reachable")
-	errLarge  = genserver.NewError("kv-large", "the key's sibling values would exceed the size limit")
+	errBehind = genserver.NewError("kv-behind", "the replica has another ring, or lacks its data")
+	errLarge  = genserver.NewError("kv-large", "the values of the key would exceed 1 MiB")
 )
 
-// siblings holds the concurrent values of a key. Each value has the prefix "=", and the
-// empty string is a tombstone.
-type siblings = vectorclock.Siblings[string]
+// versions holds the concurrent values of a key. The empty value is a tombstone. A bare
+// Siblings would work in a local call, but has no encoding for a remote one.
+type versions struct{ vectorclock.Siblings[string] }
 
 var codec = vectorclock.SiblingsCodec[string]{
 	AppendValue: func(dst []byte, v string) ([]byte, error) { return append(dst, v...), nil },
 	Value:       func(data []byte) (string, error) { return string(data), nil },
 }
 
-func encode(s siblings) []byte {
-	state, _ := codec.Append(nil, &s) // fails only if AppendValue does
-	return state
+// MarshalBinary implements [encoding.BinaryMarshaler].
+func (v versions) MarshalBinary() ([]byte, error) { return codec.Append(nil, &v.Siblings) }
+
+// UnmarshalBinary implements [encoding.BinaryUnmarshaler].
+func (v *versions) UnmarshalBinary(data []byte) (err error) {
+	v.Siblings, err = codec.Decode(data)
+	return err
 }
 
-// An entry is one replica's state of a key, as sent between nodes.
-type entry struct {
-	Ring  string // the fingerprint of the sender's ring
+// A request is a message to a replica.
+type request struct {
+	Ring  string // the name of the sender's ring
 	Key   string
-	State []byte // the encoded siblings
+	Value string            // of a put
+	Seen  vectorclock.Clock // of a put: the context of the values that it replaces
+	State versions          // of a merge
 }
 
-// A write is a client's request to replace the values that Seen covers with Value.
-type write struct {
-	Ring, Key, Value string
-	Seen             vectorclock.Clock
-}
-
-// A store is the state of the server that each node runs. It needs no lock, because
-// handlers run one at a time, and the background goroutines reach the mutable fields
-// only by calling handlers.
+// A store is the replica on one node.
 type store struct {
-	node   *membership.Cluster
-	ctx    context.Context // canceled when the server stops
-	disk   disk
-	values map[string]siblings // updated only after the disk
+	node *membership.Cluster
+	disk disk
 
-	// self is the store's durable metadata. Name is its actor name in vector clocks. It is
-	// random, so that a node that lost its disk does not reuse event numbers. Ring is the
-	// fingerprint of the ring that the store has synced with, or empty after a ring change.
-	self record
-
-	serving bool                 // the store has synced at least once since it started
-	rings   []*hashring.Snapshot // every ring since the last sync, or since the start
-	cut     int                  // nonzero from entering a minority until the next sync
+	mu       sync.Mutex          // guards the disk and the following fields
+	keys     map[string]versions // a value is never modified, because local replies share it
+	actors   map[string]string   // this process's actor name for each key that it has written
+	progress progress
+	dated    string // the name of the last ring that was compared with progress.Clock
 }
 
-// startStore loads the records in dir, and starts the server "kv" on node.
-func startStore(node *membership.Cluster, dir string) (*genserver.Server, error) {
-	return genserver.Start(node.Kernel(), "kv", func(ctx context.Context, s *genserver.Server) error {
-		st := &store{node: node, ctx: genserver.Detach(ctx), disk: disk{dir, (*os.File).Sync}, values: make(map[string]siblings)}
-		records, err := st.disk.read()
-		if err != nil {
+// progress is the stored state of the rules by which the data follows the ring.
+type progress struct {
+	Filled *hashring.Snapshot // the last ring for which the data was complete, or nil
+
+	// Clock and Collections date the newest ring by which the node has answered a request.
+	Clock       vectorclock.Clock
+	Collections uint64
+}
+
+// init loads the disk, and starts the server "kv" and its background work.
+func (s *store) init(ctx context.Context, server *genserver.Server) (err error) {
+	s.node, s.actors = service.NodeOf(ctx), make(map[string]string)
+	if s.keys, s.progress, err = s.disk.load(); err != nil {
+		return err
+	}
+
+	s.handleKey(server, "get", func(request) error { return nil })
+	s.handleKey(server, "put", s.putLocked)
+	s.handleKey(server, "merge", func(q request) error { return s.mergeLocked(q.Key, q.State) })
+	genserver.HandleStream(server, "export", s.handleExport)
+	genserver.Handle(server, "filled", s.handleFilled)
+
+	go s.follow(genserver.Detach(ctx))
+	go s.repair(genserver.Detach(ctx))
+	return nil
+}
+
+// handleKey registers a handler that runs f behind the fence, and replies with the key's state.
+func (s *store) handleKey(server *genserver.Server, event string, f func(request) error) {
+	genserver.Handle(server, event, func(_ context.Context, _ genserver.From, q request) (reply versions, err error) {
+		err = s.fenced(q.Ring, func() error {
+			if !s.holds(s.progress.Filled, q.Key) {
+				return errBehind // the node has gained the key, and has yet to fill it
+			}
+			err := f(q)
+			reply = s.keys[q.Key]
 			return err
-		}
-		for _, r := range records {
-			if r.Key == "" {
-				st.self = r
-			} else if st.values[r.Key], err = codec.Decode(r.State); err != nil {
-				return err
-			}
-		}
-		genserver.Handle(s, "put", st.put)
-		genserver.Handle(s, "get", st.get)
-		genserver.Handle(s, "merge", st.merge)
-		genserver.HandleStream(s, "list", st.list)
-		genserver.Handle(s, "behind", st.behind)
-		genserver.Handle(s, "caught up", st.caughtUp)
-		genserver.Handle(s, "cut off", st.cutOff)
-		s.OnStop(func(reason error) {
-			if errors.Is(reason, transport.ErrCrashed) {
-				go node.Close() // Close is slow, and OnStop delays the server's exit
-			}
 		})
-		go st.follow()
-		go st.rejoin()
-		return nil
+		return reply, err
 	})
 }
 
-// save writes a record, and panics if that fails or hangs. The contents of the disk are
-// then unknown, so the store must not acknowledge anything more. The panic stops the
-// server, and OnStop closes the node, so that clients skip this replica.
-func (st *store) save(r record) {
-	hangs := time.AfterFunc(10*patience, st.node.Kernel().Abort) // Close would block on the disk too
-	err := st.disk.write(r)
-	if !hangs.Stop() && err == nil {
-		err = errors.New("the disk stalled until the node was cut off from the cluster")
-	}
-	if err != nil {
-		panic(err)
-	}
+// holds reports whether this node is a replica of key in a ring, which may be nil.
+func (s *store) holds(ring *hashring.Snapshot, key string) bool {
+	return ring != nil && slices.Contains(ring.AppendZoneOwners(nil, key, copies), s.node.ID())
 }
 
-// keep stores the new state of a key on disk, and then in memory.
-func (st *store) keep(key string, s siblings) {
-	st.save(record{Key: key, State: encode(s)})
-	st.values[key] = s
+// putLocked gives a write its dot, and stores it.
+func (s *store) putLocked(q request) error {
+	// A name that outlived the process, or the key, could count writes that the disk no longer has.
+	if s.actors[q.Key] == "" {
+		s.actors[q.Key] = rand.Text()[:16]
+	}
+	old := s.keys[q.Key]
+	next := versions{old.Clone()}
+	if _, err := next.Put(&q.Seen, s.actors[q.Key], q.Value); err != nil {
+		return err
+	}
+	if data, _ := next.MarshalBinary(); len(data) > maxSize { // the codec cannot fail
+		return errLarge
+	}
+	return s.keepLocked(q.Key, next)
 }
 
-// put coordinates a write: it applies the write locally, sends the result to all replicas,
-// and replies once a quorum has stored it. A write that misses the quorum is not rolled
-// back, so a later read may return it although put returned errQuorum.
-func (st *store) put(_ context.Context, from genserver.From, w write) (none struct{}, err error) {
-	if err := st.check(w.Ring, w.Key); err != nil {
-		return none, err
+// mergeLocked merges another replica's state of a key.
+func (s *store) mergeLocked(key string, theirs versions) error {
+	old := s.keys[key]
+	next := versions{old.Clone()}
+	if !next.Sync(&theirs.Siblings) {
+		return nil
 	}
-	if w.Key == "" || !utf8.ValidString(w.Key) {
-		return none, errors.New("the key is empty or is not valid UTF-8")
-	}
-	_, owners := locate(st.node, w.Key)
-	if len(owners) < quorum {
-		return none, errQuorum // fail before writing anything
-	}
-	s := st.values[w.Key]
-	s = s.Clone()
-	if _, err := s.Put(&w.Seen, st.self.Name, w.Value); err != nil {
-		return none, err
-	}
-	e := entry{w.Ring, w.Key, encode(s)}
-	if len(e.Key)+len(e.State) > sizeMax {
-		return none, errLarge
-	}
-	st.keep(w.Key, s)
-	// Reply later, from another goroutine. Two coordinators that blocked on each other's
-	// merge handlers would deadlock.
-	go st.replicate(from, e, owners)
-	return none, genserver.Later
+	return s.keepLocked(key, next)
 }
 
-// replicate sends an entry to all replicas, including this node, and replies to the client.
-func (st *store) replicate(from genserver.From, e entry, owners []string) {
-	ctx, cancel := context.WithTimeout(st.ctx, patience)
-	defer cancel()
-	kept := 0
-	for _, r := range genserver.MultiCall[struct{}](ctx, st.node.Kernel(), owners, "merge", e) {
-		if r.Err != nil {
-			continue
-		}
-		if kept++; kept == quorum {
-			from.Reply(struct{}{}) // leaving the loop would cancel the call to the last replica
-		}
+// keepLocked stores the state of a key on disk, and only then in memory.
+func (s *store) keepLocked(key string, state versions) error {
+	if err := s.disk.writeKey(record{key, state}); err != nil {
+		s.node.Logger().Error("failed to store a key", "err", err)
+		return err
 	}
-	from.ReplyError(errQuorum) // does nothing after a reply
+	s.keys[key] = state
+	return nil
 }
 
-// get returns this replica's state of a key.
-func (st *store) get(_ context.Context, _ genserver.From, of entry) ([]byte, error) {
-	return encode(st.values[of.Key]), st.check(of.Ring, of.Key)
+// saveLocked stores the progress on disk, and only then in memory.
+func (s *store) saveLocked(p progress) error {
+	if err := s.disk.writeProgress(p); err != nil {
+		s.node.Logger().Error("failed to store the progress", "err", err)
+		return err
+	}
+	s.progress = p
+	return nil
 }
 
-// merge merges another replica's state of a key into the store. If this node may not
-// serve the key, it still stores the state, but returns errBehind so that the sender does
-// not count it toward a quorum.
-func (st *store) merge(_ context.Context, _ genserver.From, e entry) (none struct{}, err error) {
-	theirs, err := codec.Decode(e.State)
-	if err != nil {
-		return none, err
+// nameOf returns a string that identifies a ring's members, with their weights and zones.
+func nameOf(ring *hashring.Snapshot) string { return fmt.Sprintf("%x", ring.Fingerprint()) }
+
+// membersOf returns the IDs of a ring's members.
+func membersOf(ring *hashring.Snapshot) (ids []string) {
+	for n := range ring.Nodes() {
+		ids = append(ids, n.ID)
 	}
-	s := st.values[e.Key]
-	s = s.Clone()
-	if s.Sync(&theirs) {
-		st.keep(e.Key, s)
-	}
-	return none, st.check(e.Ring, e.Key)
+	return ids
 }
