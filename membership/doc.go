@@ -74,7 +74,7 @@
 // This package assigns keys to nodes. Package entity builds on it to keep state at each
 // key's owner, and moves that state when nodes join, drain or change weight. For data that
 // you keep elsewhere, pass the snapshots from [Cluster.RingChanges] to [hashring.Diff] to
-// find the keys that changed owner. Nothing is replicated; examples/kv shows how to do that.
+// find the keys that changed owner. Nothing is replicated; [Replicate data] shows how to do that.
 //
 // # Persistent state
 //
@@ -94,4 +94,5 @@
 // partitions and message loss.
 //
 // [the page on membership]: https://github.com/clusterluck/clusterluck/blob/main/docs/concepts/membership.md
+// [Replicate data]: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/replicate-data.md
 package membership

@@ -321,7 +321,8 @@ func checkBlocks(repo *tree) []string {
 		if below(s.name, "examples/tutorials") {
 			tutorialFiles = append(tutorialFiles, s.text)
 		}
-		if s.test && strings.Contains(path.Base(s.name), "example") {
+		isStore := below(s.name, "examples/kv") && !s.test // its guide quotes the program itself
+		if isStore || s.test && strings.Contains(path.Base(s.name), "example") {
 			examples = append(examples, outdent(strings.Split(s.text, "\n")))
 		}
 	}
