@@ -135,6 +135,12 @@ var callers = []struct {
 		_ = x.cast(genserver.WithTrace(background, map[string]string{"id": "1"}), "do", inGoroutine(call))
 	}},
 	{"timer's goroutine", func(x *subject, call task) { x.timer("do", inGoroutine(call)) }},
+	{"crashed timer's goroutine", func(x *subject, call task) {
+		x.timer("do", func(ctx context.Context) {
+			inGoroutine(call)(ctx)
+			panic("as planned")
+		})
+	}},
 	{"init's goroutine", func(x *subject, call task) { inGoroutine(call)(x.initCtx) }},
 	{"init's detached goroutine", func(x *subject, call task) { inGoroutine(call)(genserver.Detach(x.initCtx)) }},
 	{"OnStop", func(x *subject, call task) { x.onStop(func() { call(background) }) }},

@@ -117,6 +117,10 @@ type Group struct {
 // depth: the next incarnation of a nested supervisor takes over its children's messages by name. A
 // child that it no longer lists ends, and its lost casts are logged.
 //
+// A cast that a child has sent to itself is kept like any other. A loop that continues by such casts, and
+// that Init starts, can therefore gain a copy with each restart. Use [Server.Every], or [Server.SendAfter]
+// for each step, because timers end with their incarnation.
+//
 // A restart does not wait for a call that it holds back. If a handler, Init or OnStop function that it
 // waits for calls a server that cannot start before then, the call fails within milliseconds with
 // [transport.ErrCallCycle], and does not run. Indirect calls are detected if each handler passes on its context.
