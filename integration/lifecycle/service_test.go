@@ -83,6 +83,10 @@ var backgroundPrograms = []program{
 var streamPrograms = []program{
 	{"senders-pool", stream(pooled, 199*ms, cast("front", 101*ms))},
 	{"senders-local-2x", stream(local, 51*ms, cast("front", 103*ms))},
+	{"hung+senders", all(uncounted(once(cast("front", forever))), stream(local, 199*ms, cast("front", 101*ms)))},
+	{"acast-3s+hung+senders", all(
+		jobs(10, asyncCast("store", 3*sec)), uncounted(once(cast("front", forever))), stream(local, 199*ms, cast("front", 101*ms)),
+	)},
 	{"senders-HTTP", stream(local, 199*ms, call("HTTP", 0), cast("front", 101*ms))},
 	{"subscription+local-2x", all(subscription, stream(local, 51*ms, cast("front", 103*ms)))},
 	{"subscription+traced-2x", all(subscription, stream(traced, 51*ms, cast("front", 103*ms)))},

@@ -171,6 +171,9 @@ func (s *schedule) play(w *world) {
 	if s.seed%3 == 0 {
 		last = append(last, s.checkOverload)
 	}
+	if s.seed%3 == 1 {
+		last = append(last, s.checkSaves)
+	}
 	for _, checks := range [][]func(){first, last} {
 		for range 7 {
 			s.step()

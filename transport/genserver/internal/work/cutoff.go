@@ -8,6 +8,9 @@ const cleanupShare = 5
 // endTime is kept if there are no such functions, so that the server ends before it is killed.
 const endTime = 100 * time.Millisecond
 
+// BeforeCleanup returns the part of a stop's time that is not kept for the OnStop functions.
+func BeforeCleanup(stop time.Duration) time.Duration { return stop - stop/cleanupShare }
+
 // A Cutoff ends a stop's wait for Async functions before the stop's deadline. It holds two times, because a server
 // can register its first OnStop function during the stop. The zero value is that of a stop without a deadline.
 type Cutoff struct {
