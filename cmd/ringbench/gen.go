@@ -50,7 +50,8 @@ Input formats:
                                 regular expression; (?P<time>...) is the time
 By default, access logs and MONITOR output are detected, also inside syslog or
 JSON lines, and any other input is read as lines. One line on stderr states how a
-file was read. Files may be compressed with gzip, zstd, bzip2 or xz.
+file was read. Files may be compressed with gzip, zstd, bzip2 or xz. With
+--count-field, a record stands for that many consecutive requests for its key.
 `
 
 const genExample = `  ringbench gen --keys zipf:n=1e6,s=0.99 | sort | uniq -c | sort -rn | head
@@ -158,8 +159,7 @@ func (g *genWriter) write(ctx context.Context, w io.Writer) error {
 			return nil
 		}
 		line = append(append(line[:0], r.Key...), '\n')
-		_, err := w.Write(line)
-		return err
+		return writeRepeated(ctx, w, line, r.Count)
 	})
 	if err != nil {
 		return inputError(g.source.Name(), err)
@@ -168,6 +168,19 @@ func (g *genWriter) write(ctx context.Context, w io.Writer) error {
 	g.env.explainRead(g.source, skips)
 	if broken > 0 {
 		return cli.Failedf("%s: cannot write one key per line: found a line break in %s", g.source.Name(), plural(int(broken), "key"))
+	}
+	return nil
+}
+
+// writeRepeated writes line n times, unless ctx ends first.
+func writeRepeated(ctx context.Context, w io.Writer, line []byte, n int) error {
+	for ; n > 0; n-- {
+		if n&0xfff == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if _, err := w.Write(line); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -18,19 +18,22 @@ type keyFlags struct {
 	spec   string
 	format string
 	time   string
+	count  string
 	seed   uint64
 }
 
-// add defines --keys, --format, --time-field and --seed.
+// add defines --keys, and the flags of addReading.
 func (k *keyFlags) add(flags *pflag.FlagSet, spec string) {
 	flags.StringVar(&k.spec, "keys", spec, "key source: "+keys.Sources+"; see gen --help")
 	k.addReading(flags)
 }
 
-// addReading defines --format, --time-field and --seed.
+// addReading defines --format, --time-field, --count-field and --seed.
 func (k *keyFlags) addReading(flags *pflag.FlagSet) {
 	flags.StringVar(&k.format, "format", "", "input format: "+keys.Formats+"; auto detects the format")
-	flags.StringVar(&k.time, "time-field", "", "JSON `field` or CSV column that contains each record's timestamp; append :dmy or :mdy for dates such as 01/02/2025")
+	flags.StringVar(&k.time, "time-field", "", "JSON `field` or CSV column that contains each record's timestamp; "+
+		"append its unit (:ns, :us, :ms, :s, :m, :h or :d) for relative times, and :dmy or :mdy for dates such as 01/02/2025")
+	flags.StringVar(&k.count, "count-field", "", "JSON `field` or CSV column that contains the number of requests for which each record stands")
 	flags.Uint64Var(&k.seed, "seed", 1, "random seed for generated keys")
 }
 
@@ -53,6 +56,9 @@ func (e *env) keySource(k *keyFlags) (*keys.Source, error) {
 // source returns the key source that the flags specify.
 func (k *keyFlags) source() (*keys.Source, error) {
 	format, err := keys.ParseFormat(k.format, k.time)
+	if err == nil {
+		format, err = format.WithCount(k.count)
+	}
 	if err != nil {
 		return nil, inputError(k.spec, err)
 	}

@@ -72,7 +72,7 @@ func newVerifyCommand(e *env) *cobra.Command {
 	addOutput(cmd, "json")
 	annotate(cmd, annotateOwn, "yes", "write", "count")
 	annotate(cmd, annotateWith, "write",
-		"topology", "keys", "format", "time-field", "seed", "layout", "points", "probes", "count", "rf")
+		"topology", "keys", "format", "time-field", "count-field", "seed", "layout", "points", "probes", "count", "rf")
 	return cmd
 }
 

@@ -115,6 +115,7 @@ type csvReader struct {
 	*reading
 	delimiter byte
 	key, at   int      // columns from 0; at < 0: no time
+	count     int      // likewise
 	header    []string // nil if the columns are numbered
 	trim      bool     // the header is padded with spaces, so the values are too
 	noSpan    int64    // no record that starts before this line spans lines
@@ -122,10 +123,12 @@ type csvReader struct {
 
 // eachCSV calls yield for every record of a CSV text.
 func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) error) error {
-	c := &csvReader{reading: r, delimiter: f.delimiter, at: -1}
+	c := &csvReader{reading: r, delimiter: f.delimiter, at: -1, count: -1}
 	if err := c.start(f); err != nil {
 		return err
 	}
+	c.learnNumbers()
+
 	var previous []string // the last record
 	for gap := false; ctx.Err() == nil; {
 		first, ok := r.lines.peek(0)
@@ -146,7 +149,9 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		}
 		gap = why != nil
 		if why != nil {
-			r.skips.add(first.n, why, first.text)
+			if err := r.reject(first, why); err != nil {
+				return err
+			}
 			r.lines.drop(used)
 			continue
 		}
@@ -172,6 +177,23 @@ func (c *csvReader) start(f Format) error {
 		return nil
 	}
 	return c.startNamed(f)
+}
+
+// learnNumbers shows the first rows to the parsers of numbers, so that the first value need not
+// decide how 1.234 is read.
+func (c *csvReader) learnNumbers() {
+	if c.count < 0 && c.times.unit == 0 {
+		return
+	}
+	for _, line := range c.lines.sample() {
+		fields := split(line, c.delimiter)
+		if c.at >= 0 && c.at < len(fields) {
+			c.times.style.learn(strings.TrimSpace(fields[c.at]))
+		}
+		if c.count >= 0 && c.count < len(fields) {
+			c.counts.style.learn(strings.TrimSpace(fields[c.count]))
+		}
+	}
 }
 
 // notData returns the reason to skip a row that is a rule, a comment or a header, and nil
@@ -245,7 +267,7 @@ func (c *csvReader) mayBeHeader(fields []string, gap bool) bool {
 	return hinted && !slices.Equal(fields, c.header) && !slices.ContainsFunc(fields, isValue)
 }
 
-// switchTable makes header the current one, and finds the columns of the key and the time in it.
+// switchTable makes header the current one, and finds the selected columns in it.
 func (c *csvReader) switchTable(line int64, header []string) error {
 	key := strings.TrimSpace(c.header[c.key])
 	find := func(i int) (int, error) {
@@ -262,6 +284,9 @@ func (c *csvReader) switchTable(line int64, header []string) error {
 	c.key, err = find(c.key)
 	if err == nil && c.at >= 0 {
 		c.at, err = find(c.at)
+	}
+	if err == nil && c.count >= 0 {
+		c.count, err = find(c.count)
 	}
 	c.header = header
 
@@ -323,6 +348,11 @@ func (c *csvReader) startNamed(f Format) error {
 			return c.noColumn(f.time, c.header, header.n)
 		}
 	}
+	if f.count != "" {
+		if c.count = column(c.header, f.count); c.count < 0 {
+			return c.noColumn(f.count, c.header, header.n)
+		}
+	}
 	if name := c.header[c.key]; slices.Contains(c.header[c.key+1:], name) {
 		c.warn("the header has several columns named %s; using the first; --format csv:N selects one by number", textfile.Excerpt(name))
 	}
@@ -353,6 +383,9 @@ func (c *csvReader) startNumbered(f Format) {
 	if n, err := strconv.Atoi(f.time); err == nil {
 		c.at = n - 1
 	}
+	if n, err := strconv.Atoi(f.count); err == nil {
+		c.count = n - 1
+	}
 	sample := c.lines.sample()
 	d, width, rival := guessDelimiter(sample, c.candidates())
 	if d == '|' && n == 1 && c.delimiter == 0 { // it may be one column of keys such as auth0|123
@@ -370,7 +403,7 @@ func (c *csvReader) startNumbered(f Format) {
 		if len(fields) == 1 && width > 1 || len(fields) > 2 && strings.Join(fields[1:], "") == "" || d == space && line[0] == '#' {
 			continue // a title
 		}
-		if first, _ := c.lines.peek(0); i > 0 && len(split(sample[0], d)) == 1 {
+		if first, _ := c.lines.peek(0); i > 0 && (len(split(sample[0], d)) == 1 || c.count >= 0) {
 			c.skipTitle(int(c.lines.find(line) - first.n))
 		}
 		if c.key < len(fields) && hasHeader(table(sample[i:], d, len(fields))) {
@@ -438,7 +471,7 @@ func (c *csvReader) next(first line) (fields []string, used int, why *lineError)
 		size += len(l.text) + 1
 		if !ok || first.n < c.noSpan || l.why != nil && l.why != emptyLine || size > LineMax || !r.add(string(l.text)) {
 			c.noSpan = max(c.noSpan, first.n+int64(used)) // scanning these lines again would take quadratic time
-			if max(c.key, c.at) >= complete {
+			if max(c.key, c.at, c.count) >= complete {
 				return nil, 1, skip("unterminated quote")
 			}
 			return r.fields[:complete], 1, nil
@@ -463,7 +496,7 @@ func splitAwk(line string) []string {
 // whole loses its quotes.
 func (c *csvReader) awkFields(l line) []string {
 	fields := splitAwk(string(l.text))
-	for _, i := range []int{c.key, c.at} {
+	for _, i := range []int{c.key, c.at, c.count} {
 		if i < 0 || i >= len(fields) || l.text[0] == '#' {
 			continue
 		}
@@ -483,7 +516,7 @@ func (c *csvReader) record(line int64, fields []string) (Record, *lineError) {
 		return !slices.ContainsFunc(fields, func(s string) bool { return strings.TrimSpace(s) != "" })
 	}
 	switch {
-	case len(fields) > 1 && blank(fields):
+	case (len(fields) > 1 || c.count >= 0) && blank(fields):
 		return Record{}, skip("empty row")
 	case len(fields) > 1 && slices.Equal(fields, c.header):
 		return Record{}, skip("repeated header")
@@ -508,5 +541,20 @@ func (c *csvReader) record(line int64, fields []string) (Record, *lineError) {
 	if c.at >= 0 {
 		r.Time, why = c.times.parse(strings.TrimSpace(fields[c.at]))
 	}
+	if c.count >= 0 && why == nil {
+		r.Count, why = c.countOf(fields)
+	}
 	return r, why
+}
+
+// countOf returns the count of a row.
+func (c *csvReader) countOf(fields []string) (int, *lineError) {
+	if c.count >= len(fields) {
+		return 0, skipf(reasonCount, "it is in column %d, but the line has only %d", c.count+1, len(fields))
+	}
+	n, why := c.counts.parse(fields[c.count])
+	if why != nil && c.header == nil && c.counts.total == 0 && !slices.ContainsFunc(fields, isValue) {
+		why.detail += "; if this line is a header, select the columns by name"
+	}
+	return n, why
 }

@@ -52,22 +52,31 @@ func firstColumn(header, names []string) int {
 // A directiveLog reads a log with a #Fields line. A server writes that line again
 // when it restarts, possibly with other columns.
 type directiveLog struct {
-	format               Format
-	times                *timeParser
-	names                []string
-	key, query, date, at int // columns from 0, or -1
+	format Format
+	times  *timeParser
+	counts *countParser
+	names  []string
+
+	key, query, date, at, count int // columns from 0, or -1
 }
 
 // directiveRecords returns the parser of a log whose first #Fields line has names.
 func (r *reading) directiveRecords(f Format, names []string) (parser, error) {
-	d := &directiveLog{format: f, times: &r.times}
+	r.times.style.decimal = '.' // a log is written by a program
+	d := &directiveLog{format: f, times: &r.times, counts: &r.counts}
 	d.declare(names)
-	missing := f.key
-	if d.key >= 0 {
-		if missing = f.time; missing == "" || d.at >= 0 {
-			r.how = fmt.Sprintf("column %s of a log with a #Fields line", textfile.Excerpt(names[d.key]))
-			return d.parse, nil
-		}
+
+	var missing string
+	switch {
+	case d.key < 0:
+		missing = f.key
+	case f.time != "" && d.at < 0:
+		missing = f.time
+	case f.count != "" && d.count < 0:
+		missing = f.count
+	default:
+		r.how = fmt.Sprintf("column %s of a log with a #Fields line", textfile.Excerpt(names[d.key]))
+		return d.parse, nil
 	}
 	return nil, &InputError{Source: r.name, Err: fmt.Errorf("no column %s; the #Fields line has %s; select one with --format fields:NAME",
 		textfile.Excerpt(missing), excerpts(names))}
@@ -90,6 +99,9 @@ func (d *directiveLog) declare(names []string) {
 	}
 	if f.time != "" {
 		d.at = find(f.time)
+	}
+	if f.count != "" {
+		d.count = find(f.count)
 	}
 	if date, clock := column(names, "date"), column(names, "time"); date >= 0 && clock >= 0 && (d.at == date || d.at == clock) {
 		d.date, d.at = date, clock
@@ -138,5 +150,14 @@ func (d *directiveLog) parse(dst []Record, text []byte) ([]Record, *lineError) {
 			return dst, why
 		}
 	}
-	return append(dst, record), nil
+
+	var why *lineError
+	switch {
+	case d.format.count == "":
+	case d.count < 0:
+		why = skipf(reasonCount, "the latest #Fields line lacks its column")
+	default:
+		record.Count, why = d.counts.parse(fields[d.count])
+	}
+	return append(dst, record), why
 }

@@ -13,7 +13,7 @@ var ErrTooLarge = errors.New("too large")
 
 // A SpecError reports an invalid key spec or format. No input was read.
 type SpecError struct {
-	What string // what was being parsed: "keys", "format", "time field"
+	What string // what was being parsed: "keys", "format", "time field", "count field"
 	Spec string // as the user wrote it
 	Err  error
 }

@@ -20,7 +20,8 @@ type Format struct {
 	kind      kind
 	key       string // the combined field, the JSON path, the column or the regular expression
 	time      string // the JSON path, the column or the group
-	order     string // see timeParser
+	suffix    string // of the time field, without its colon; see timeSuffix
+	count     string // like time; "" if each record is one request
 	delimiter byte   // of CSV, or space; 0 to detect it
 }
 
@@ -107,30 +108,44 @@ func (f Format) withTime() (Format, error) {
 	bad := func(err error) (Format, error) {
 		return Format{}, &SpecError{What: "time field", Spec: f.time, Err: err}
 	}
-	if i := strings.LastIndexByte(f.time, ':'); i > 0 && (f.time[i+1:] == "dmy" || f.time[i+1:] == "mdy") {
-		f.time, f.order = f.time[:i], f.time[i+1:]
+	if i := strings.LastIndexByte(f.time, ':'); i > 0 && timeSuffix(f.time[i+1:]) {
+		f.time, f.suffix = f.time[:i], f.time[i+1:]
 	}
-	switch f.kind {
-	case kindJSON:
-		if err := checkPath(f.time); err != nil {
-			return bad(err)
-		}
-	case kindCSV:
-		n, err := strconv.Atoi(f.time)
-		if (err == nil) != f.numbered() {
-			return bad(errors.New("specify the key and time columns both by name or both by number"))
-		}
-		if err == nil && n < 1 {
-			return bad(errors.New("column numbers start at 1"))
-		}
-	case kindRegexp:
-		if regexp.MustCompile(f.key).SubexpIndex(f.time) < 0 {
-			return bad(fmt.Errorf("the pattern has no group (?P<%s>...)", f.time))
-		}
-	default:
-		return bad(errors.New("only json, csv, fields and regex take a time field; add --format json:.FIELD or csv:COLUMN, or omit it for a log, whose times are detected"))
+
+	err := f.checkField("time", f.time)
+	if errors.Is(err, errNoFields) {
+		err = errors.New("only json, csv, fields and regex take a time field; add --format json:.FIELD or csv:COLUMN, or omit it for a log, whose times are detected")
+	}
+	if err != nil {
+		return bad(err)
 	}
 	return f, nil
+}
+
+// errNoFields reports a format in which no field can be selected.
+var errNoFields = errors.New("format has no fields")
+
+// checkField checks the name of the field that holds a record's time or count.
+func (f Format) checkField(role, field string) error {
+	switch f.kind {
+	case kindJSON:
+		return checkPath(field)
+	case kindCSV:
+		n, err := strconv.Atoi(field)
+		if (err == nil) != f.numbered() {
+			return fmt.Errorf("specify the key and %s columns both by name or both by number", role)
+		}
+		if err == nil && n < 1 {
+			return errors.New("column numbers start at 1")
+		}
+	case kindRegexp:
+		if regexp.MustCompile(f.key).SubexpIndex(field) < 0 {
+			return fmt.Errorf("the pattern has no group (?P<%s>...)", field)
+		}
+	default:
+		return errNoFields
+	}
+	return nil
 }
 
 // numbered reports whether a CSV column is given by number, which means that
@@ -190,9 +205,11 @@ func checkPath(s string) error {
 	return nil
 }
 
-// A Record is one key of the input. Its Key is valid until the next record.
+// A Record is one key of the input, and stands for Count consecutive requests. Its Key is valid until the next record.
 type Record struct {
 	Key  []byte
 	Line int64     // first line of the record, from 1; the sequence number of a generated key
 	Time time.Time // zero if the input has no times
+
+	Count int // positive; 1 if the input has no counts
 }

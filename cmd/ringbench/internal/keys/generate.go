@@ -49,7 +49,7 @@ func (g *generator) each(ctx context.Context, seed uint64, yield func(Record) er
 			return ctx.Err()
 		}
 		key = g.next(r, i, key[:0])
-		if err := yield(Record{Key: key, Line: i + 1}); err != nil {
+		if err := yield(Record{Key: key, Line: i + 1, Count: 1}); err != nil {
 			return err
 		}
 	}

@@ -72,16 +72,28 @@ func (o object) time(path string, p *timeParser) (time.Time, *lineError) {
 	return p.parse(strings.TrimSpace(text))
 }
 
-// jsonRecords returns a parser that reads the key from the field key, and the time
-// from the field at unless at is "". If convert is not nil, it converts the field's
-// text to the key.
-func jsonRecords(key, at string, times *timeParser, convert func(string) string) parser {
+// count returns the count at a path.
+func (o object) count(path string, p *countParser) (int, *lineError) {
+	text, why := o.field(path)
+	if why != nil {
+		return 0, skipf(reasonCount, "%v", why)
+	}
+	return p.parse(text)
+}
+
+// jsonFields are the paths of a record's fields. The time and the count may be "".
+type jsonFields struct{ key, time, count string }
+
+// jsonRecords returns a parser of JSON objects. If convert is not nil, it converts the text of
+// the key's field to the key.
+func (r *reading) jsonRecords(fields jsonFields, convert func(string) string) parser {
+	r.times.style.decimal, r.counts.style.decimal = '.', '.' // as in every JSON number
 	return func(dst []Record, line []byte) ([]Record, *lineError) {
 		o, why := parseObject(line)
 		if why != nil {
 			return dst, why
 		}
-		text, why := o.field(key)
+		text, why := o.field(fields.key)
 		if why != nil {
 			return dst, why
 		}
@@ -91,11 +103,14 @@ func jsonRecords(key, at string, times *timeParser, convert func(string) string)
 		if text == "" {
 			return dst, skip("empty key")
 		}
-		r := Record{Key: []byte(text)}
-		if at != "" {
-			r.Time, why = o.time(at, times)
+		record := Record{Key: []byte(text)}
+		if fields.time != "" {
+			record.Time, why = o.time(fields.time, &r.times)
 		}
-		return append(dst, r), why
+		if fields.count != "" && why == nil {
+			record.Count, why = o.count(fields.count, &r.counts)
+		}
+		return append(dst, record), why
 	}
 }
 

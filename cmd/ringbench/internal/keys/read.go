@@ -22,6 +22,7 @@ type reading struct {
 	how    string // describes the input, if the format does not
 	lines  *lineReader
 	times  timeParser
+	counts countParser
 	skips  Skips
 	notes  []string
 	warned map[string]bool
@@ -47,7 +48,7 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 	if err != nil {
 		return Skips{}, s.fail(ctx, 0, err)
 	}
-	r := &reading{name: s.Name(), lines: newLineReader(text), times: timeParser{order: s.format.order}, warned: map[string]bool{}}
+	r := &reading{name: s.Name(), lines: newLineReader(text), warned: map[string]bool{}}
 	if s.File() {
 		r.openEnvelope(s.format)
 	}
@@ -56,11 +57,20 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 	} else if s.used.kind == kindAuto {
 		s.used.kind = kindLines
 	}
+	if s.used.suffix != "" {
+		s.used = s.used.resolveUnit(r.lines.sample())
+	}
+	r.times, r.counts.style.whole = newTimeParser(s.used), true
+
 	stopped, records, first := false, int64(0), ""
 	counted := func(record Record) error {
 		if records++; records == 1 {
 			first = textfile.Excerpt(string(record.Key))
 		}
+		if record.Count == 0 { // the format has no count field
+			record.Count = 1
+		}
+		r.checkTotal(record)
 		err := yield(record)
 		stopped = err != nil
 		return err
@@ -70,9 +80,8 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 	} else {
 		err = r.eachLine(ctx, s.used, counted)
 	}
-	if r.times.serial {
-		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601")
-	}
+	r.warnOfTimes(s.used)
+	r.warnOfGuess("count", &r.counts.style)
 	r.skips.Lines, s.notes = r.lines.n, r.notes
 	s.summary = r.summary(s.used, records, first)
 	switch {
@@ -93,6 +102,9 @@ func (r *reading) summary(f Format, records int64, first string) string {
 	}
 	if records == 1 {
 		noun = "key"
+	}
+	if f.count != "" {
+		noun += fmt.Sprintf(" whose counts add up to %d", r.counts.total)
 	}
 	return fmt.Sprintf("%s: read %d %s from %s (--format %s); first key %s; skipped %d of %d lines",
 		r.name, records, noun, how, f, first, r.skips.Total, r.skips.Lines)
@@ -120,7 +132,9 @@ func (r *reading) eachLine(ctx context.Context, f Format, yield func(Record) err
 			records, line.why = parse(records[:0], line.text)
 		}
 		if line.why != nil {
-			r.skips.add(line.n, line.why, line.text)
+			if err := r.reject(line, line.why); err != nil {
+				return err
+			}
 			continue
 		}
 		for _, record := range records {
@@ -137,9 +151,9 @@ func (r *reading) parser(f Format) (parser, error) {
 	case kindRedis:
 		return redisRecords, nil
 	case kindRegexp:
-		return regexpRecords(f, &r.times), nil
+		return r.regexpRecords(f), nil
 	case kindJSON:
-		return jsonRecords(f.key[1:], strings.TrimPrefix(f.time, "."), &r.times, nil), nil
+		return r.jsonRecords(jsonFields{f.key[1:], strings.TrimPrefix(f.time, "."), strings.TrimPrefix(f.count, ".")}, nil), nil
 	case kindLines:
 		return func(dst []Record, line []byte) ([]Record, *lineError) { return append(dst, Record{Key: line}), nil }, nil
 	}
@@ -160,7 +174,7 @@ func (r *reading) parser(f Format) (parser, error) {
 		}
 	}
 	r.how = "field ." + key + " of a JSON access log"
-	return jsonRecords(key, log.time, &r.times, func(s string) string { return logKey(f.key, s) }), nil
+	return r.jsonRecords(jsonFields{key: key, time: log.time}, func(s string) string { return logKey(f.key, s) }), nil
 }
 
 // fail names the file and the line of a failed read.
@@ -181,6 +195,8 @@ func (s *Source) nothing(skips *Skips) error {
 	switch {
 	case skips.Why[reasonTime] > 0:
 		err = fmt.Errorf("%w: no record has a valid time; line %d: %s; correct or omit --time-field", ErrNoKeys, skips.time.Line, skips.time.Reason)
+	case skips.Why[reasonZero] > 0:
+		err = fmt.Errorf("%w: every count is 0", ErrNoKeys)
 	case skips.Total > 0:
 		first := skips.First[0]
 		err = fmt.Errorf("%w: none of the %d lines matches the format %s; first error, line %d: %s; use --format %s",

@@ -78,8 +78,8 @@ func TestSetCountsKeys(t *testing.T) {
 	if n := len(set.Top(99)); n != 3 {
 		t.Errorf("the top 99 of 3 keys are %d", n)
 	}
-	if set.Count(0) != 3 || set.At(1) != "a" || set.Index(5) != 1 {
-		t.Errorf("b comes %d times, key 1 is %q, key 5 is distinct key %d; want 3, a, 1", set.Count(0), set.At(1), set.Index(5))
+	if last, _, _ := set.Record(5); set.Count(0) != 3 || set.At(1) != "a" || last != 1 {
+		t.Errorf("b comes %d times, key 1 is %q, key 5 is distinct key %d; want 3, a, 1", set.Count(0), set.At(1), last)
 	}
 	// 6 keys with counts 3, 2, 1: 36 / (9+4+1).
 	if got, want := set.Effective(), 36.0/14; got != want {

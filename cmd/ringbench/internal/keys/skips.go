@@ -88,7 +88,7 @@ func (s Skips) Explain(w io.Writer, prefix string) {
 	if s.Total == 0 {
 		return
 	}
-	if s.Why[reasonKeyless]+s.Why[reasonComment]+s.Why[emptyLine.reason] == s.Total { // these are not faults
+	if s.Why[reasonKeyless]+s.Why[reasonComment]+s.Why[reasonZero]+s.Why[emptyLine.reason] == s.Total { // these are not faults
 		s.totals(w, prefix)
 		return
 	}

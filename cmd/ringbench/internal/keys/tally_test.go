@@ -24,7 +24,8 @@ func TestTallyIsExactInAnyMemory(t *testing.T) {
 	for _, bytes := range []int64{0, 20_000, 2500} {
 		want := make(map[string]keys.Count)
 		for i := set.Len() - 1; i >= 0; i-- {
-			want[set.At(i)] = keys.Count{Key: set.At(i), N: set.Count(set.Index(i)), First: i}
+			key, _, _ := set.Record(i)
+			want[set.At(i)] = keys.Count{Key: set.At(i), N: set.Count(key), First: i}
 		}
 		tally, err := source(t, spec, "", "").Tally(t.Context(), keys.Config{Seed: 1, Limits: keys.Limits{Bytes: bytes}})
 		if err != nil {

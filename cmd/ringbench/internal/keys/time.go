@@ -2,6 +2,7 @@ package keys
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -27,13 +28,85 @@ var (
 	slashDate    = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d\d(\d\d)?$`)
 )
 
+// timeUnits are the units that a time field may name.
+var timeUnits = map[string]time.Duration{
+	"ns": time.Nanosecond, "us": time.Microsecond, "ms": time.Millisecond, "s": time.Second,
+	"m": time.Minute, "h": time.Hour, "d": 24 * time.Hour,
+}
+
+// unitNames has the name of each unit that a magnitude can select.
+var unitNames = map[time.Duration]string{
+	time.Nanosecond: "nanoseconds", time.Microsecond: "microseconds", time.Millisecond: "milliseconds", time.Second: "seconds",
+}
+
+// timeSuffix reports whether s may follow the name of a time field: an order of day and month, or a unit.
+func timeSuffix(s string) bool { return s == "dmy" || s == "mdy" || timeUnits[s] != 0 }
+
+// Unix times outside these years are more likely relative times, or in another unit.
+const firstPlausibleYear, lastPlausibleYear = 1990, 2059
+
 // A timeParser reads the timestamps of one column or field. Times without a zone
 // are UTC.
 type timeParser struct {
-	order   string // of a date such as 01/02/2025: "dmy", "mdy" or "" for unknown
-	numeric bool   // a number has been read
-	compact bool   // that first number was a date such as 20250303
-	serial  bool   // that first number may be a spreadsheet's count of days
+	order string        // of a date such as 01/02/2025: "dmy", "mdy" or "" for unknown
+	unit  time.Duration // of numbers, or 0 to take it from their magnitude
+	style numberStyle   // of numbers with a unit
+
+	numeric bool // a number has been read
+	compact bool // that first number was a date such as 20250303
+	serial  bool // that first number may be a spreadsheet's count of days
+
+	// implausible is the first number that is not a plausible Unix time, and assumed is its unit.
+	implausible string
+	assumed     time.Duration
+}
+
+// newTimeParser returns the parser for the time field of f.
+func newTimeParser(f Format) timeParser {
+	if unit := timeUnits[f.suffix]; unit != 0 {
+		return timeParser{unit: unit}
+	}
+	return timeParser{order: f.suffix}
+}
+
+// resolveUnit returns f without a unit if the input has a field whose name ends like one, such as
+// a column "elapsed:ms".
+func (f Format) resolveUnit(sample []string) Format {
+	if timeUnits[f.suffix] == 0 {
+		return f
+	}
+
+	name := f.time + ":" + f.suffix
+	declares := func(line string) bool {
+		if f.kind == kindJSON {
+			o, _ := parseObject([]byte(line))
+			_, why := o.field(name[1:])
+			return why == nil
+		}
+		return slices.ContainsFunc([]byte(delimiters+" "+string(f.delimiter)), func(d byte) bool { return column(split(line, d), name) >= 0 })
+	}
+	named := f.kind == kindJSON || f.kind == kindCSV && !f.numbered()
+	if named && slices.ContainsFunc(sample, declares) {
+		f.time, f.suffix = name, ""
+	}
+	return f
+}
+
+// warnOfTimes warns of the assumptions on which the times were read.
+func (r *reading) warnOfTimes(f Format) {
+	p := &r.times
+	r.warnOfGuess("time", &p.style)
+
+	advice := ""
+	if field := f.time; f.kind == kindRegexp || field != "" {
+		advice = fmt.Sprintf("; state the unit, as in --time-field %s:ms (ns, us, ms, s, m, h or d)", cmp.Or(field, "time"))
+	}
+	switch {
+	case p.serial:
+		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601%s", strings.Replace(advice, "state", "otherwise state", 1))
+	case p.implausible != "":
+		r.warn("the times are read as %s, but %s is not a plausible Unix time%s", unitNames[p.assumed], textfile.Excerpt(p.implausible), advice)
+	}
 }
 
 func (p *timeParser) parse(s string) (time.Time, *lineError) {
@@ -57,9 +130,18 @@ func ParseTime(s string) (time.Time, bool) {
 	return at, why == nil
 }
 
-// number reads a compact date or a Unix time. The first number decides between
-// them, so that a counter that passes 20250303 stays a counter.
+// number reads a number of units, or without a unit a compact date or a Unix time. The first number
+// decides between those two, so that a counter that passes 20250303 stays a counter.
 func (p *timeParser) number(s string) (time.Time, bool) {
+	if p.unit != 0 {
+		plain, ok := p.style.plain(s)
+		f, err := strconv.ParseFloat(plain, 64)
+		if !ok || err != nil {
+			return time.Time{}, false
+		}
+		return sinceEpoch(plain, f, int64(p.unit))
+	}
+
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil || !(f >= 0) {
 		return time.Time{}, false
@@ -82,6 +164,15 @@ func (p *timeParser) number(s string) (time.Time, bool) {
 	for limit := 1e11; f >= limit && unit > 1; limit *= 1000 {
 		unit /= 1000
 	}
+	at, ok := sinceEpoch(s, f, unit)
+	if p.implausible == "" && (!ok || at.Year() < firstPlausibleYear || at.Year() > lastPlausibleYear) {
+		p.implausible, p.assumed = s, time.Duration(unit)
+	}
+	return at, ok
+}
+
+// sinceEpoch returns the time that is s units after 1970. The value of s is f.
+func sinceEpoch(s string, f float64, unit int64) (time.Time, bool) {
 	if f*float64(unit) >= 7e18 { // the year 2191
 		return time.Time{}, false
 	}

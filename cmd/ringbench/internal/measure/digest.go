@@ -15,7 +15,7 @@ import (
 // measured the same keys. It reports its progress as the phase "digest".
 func (c *Config) Digest(ctx context.Context) (string, error) {
 	set := c.Keys
-	j := &job{ctx: ctx, pace: c.pace(), left: set.Distinct() + set.Len()}
+	j := &job{ctx: ctx, pace: c.pace(), left: set.Distinct() + set.Records()}
 	j.pace.begin("digest", int64(j.left))
 
 	h := sha256.New()
@@ -25,8 +25,12 @@ func (c *Config) Digest(ctx context.Context) (string, error) {
 		number(len(set.Key(i)))
 		_, _ = w.WriteString(set.Key(i))
 	}
-	for i := range j.indexes(0, set.Len()) {
-		number(set.Index(i))
+	for i := range j.indexes(0, set.Records()) {
+		key, from, to := set.Record(i)
+		number(key)
+		if count := to - from; count > 1 {
+			number(-count) // unlike the index of a key
+		}
 	}
 	_ = w.Flush()
 	return hex.EncodeToString(h.Sum(nil)[:8]), j.finish()

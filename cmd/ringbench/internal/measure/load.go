@@ -80,8 +80,13 @@ func (j *job) ownerLoad(p algo.Placement, set *keys.Set, moves bool) *load {
 	// A key's owner depends on the keys before it, so place them in order.
 	l := newLoad(p.Nodes())
 	index := newNodeIndex(l.nodes)
+	record, key, end := 0, 0, 0
 	for i := range j.indexes(0, set.Len()) {
-		l.keys[index.of(p.Owner(set.At(i)))]++
+		if i == end {
+			key, _, end = set.Record(record)
+			record++
+		}
+		l.keys[index.of(p.Owner(set.Key(key)))]++
 	}
 	return l
 }

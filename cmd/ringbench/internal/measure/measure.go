@@ -119,7 +119,7 @@ func (c *Config) subjects(out *Measured) ([]*subject, error) {
 		for _, a := range c.Algorithms {
 			for _, setting := range c.settings(a) {
 				setting.Replicas = c.Replicas
-				if _, err := a.New(nodes, setting); err != nil {
+				if err := c.checkSubject(a, nodes, setting); err != nil {
 					last = err
 					out.Skipped = append(out.Skipped, fmt.Sprintf("skipped %s with %d nodes: %v", a.Name, n, err))
 					continue
@@ -132,6 +132,15 @@ func (c *Config) subjects(out *Measured) ([]*subject, error) {
 		return nil, fmt.Errorf("nothing to measure: %w", last)
 	}
 	return all, nil
+}
+
+// checkSubject returns the reason why a configuration cannot be measured, or nil.
+func (c *Config) checkSubject(a *algo.Algorithm, nodes []hashring.Node, setting algo.Setting) error {
+	if !a.Moves && c.wants(Balance) && c.Keys.Len() > keys.MaxRecords {
+		return fmt.Errorf("it places each request in turn, and %d requests exceed the limit of %d", c.Keys.Len(), keys.MaxRecords)
+	}
+	_, err := a.New(nodes, setting)
+	return err
 }
 
 // nodes returns n nodes with their weights and zones.

@@ -53,7 +53,7 @@ func replicatedBytes(a, b topology.Size, layout hashring.Layout, factor int, asJ
 // SampleFits is like [Fits] for [Sample], whose placements are already in memory.
 func SampleFits(from, to Placement, set *keys.Tally, asJSON bool) error {
 	a, b := float64(len(from.Nodes)), float64(len(to.Nodes))
-	flows := min(a*b, float64(set.Len()))
+	flows := min(a*b, float64(set.Records()))
 	if err := memory.Check(recordBytes(asJSON) * (a + b + flows)); err != nil {
 		return fmt.Errorf("up to %.0f flows between nodes: %w; use fewer keys", flows, err)
 	}

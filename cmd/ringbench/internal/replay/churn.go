@@ -210,11 +210,11 @@ func place(name string, events []Event, set *keys.Set) (placed, late []Event, er
 	return placed, late, nil
 }
 
-// latest returns the indexes of the keys that are later than all keys before
+// latest returns the indexes of the records that are later than all records before
 // them. Their times ascend even if the trace is out of order.
 func latest(set *keys.Set) []int {
 	var records []int
-	for i := range set.Len() {
+	for i := range set.Records() {
 		if i == 0 || set.Time(i).After(set.Time(records[len(records)-1])) {
 			records = append(records, i)
 		}
@@ -230,7 +230,8 @@ func firstAt(set *keys.Set, records []int, w tracePosition) int {
 		at = set.Time(0).Add(w.after)
 	}
 	if i, _ := slices.BinarySearchFunc(records, at, func(i int, at time.Time) int { return set.Time(i).Compare(at) }); i < len(records) {
-		return records[i]
+		_, from, _ := set.Record(records[i])
+		return from
 	}
 	return set.Len() + 1
 }

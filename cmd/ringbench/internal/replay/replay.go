@@ -7,7 +7,6 @@ package replay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
@@ -131,46 +130,4 @@ func Run(ctx context.Context, ring *hashring.Ring, set *keys.Set, c Config) (*Re
 	}
 	s.finish()
 	return s.result, nil
-}
-
-// windows returns the number of windows, and a function that maps a key's index to
-// its window.
-func (s *state) windows() (n int, of func(i int) int, err error) {
-	c, total := s.config, s.set.Len()
-	if c.Span > 0 {
-		return s.timeWindows()
-	}
-	size := c.Keys
-	if size <= 0 {
-		size = max((total+9)/10, 1)
-	}
-	if n = (total + size - 1) / size; n > WindowsMax {
-		return 0, nil, fmt.Errorf("%w: %d keys give %d windows of %d; the limit is %d", ErrWindow, total, n, size, WindowsMax)
-	}
-	return n, func(i int) int { return i / size }, nil
-}
-
-// timeWindows cuts the trace at multiples of the span. A log may be slightly out of
-// order, so each key is assigned by its own timestamp.
-func (s *state) timeWindows() (n int, of func(i int) int, err error) {
-	set, span := s.set, s.config.Span
-	if !set.Timed() {
-		return 0, nil, fmt.Errorf("%w: %v is a duration, but the trace has no timestamps; use a number of keys, or set --time-field for a JSON or CSV trace",
-			ErrWindow, span)
-	}
-	first, last := set.Time(0), set.Time(0)
-	for i := range set.Len() {
-		if at := set.Time(i); at.Before(first) {
-			first = at
-		} else if at.After(last) {
-			last = at
-		}
-	}
-	first = first.Truncate(span)
-	if windows := last.Sub(first) / span; windows >= WindowsMax {
-		return 0, nil, fmt.Errorf("%w: a trace of %v gives more than %d windows of %v", ErrWindow, last.Sub(first), WindowsMax, span)
-	}
-	n = int(last.Sub(first)/span) + 1
-	s.start = func(w int) time.Time { return first.Add(time.Duration(w) * span) }
-	return n, func(i int) int { return int(set.Time(i).Sub(first) / span) }, nil
 }

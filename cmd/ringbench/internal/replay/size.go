@@ -16,7 +16,7 @@ const MaxRows = 50_000_000
 // error wrapping [ErrWindow] or [memory.ErrLimit] if the replay is too large.
 // AsCSV states that the result will be written as CSV.
 func Check(t *topology.Topology, set *keys.Set, c Config, asCSV bool) error {
-	windows, of, err := (&state{set: set, config: c}).windows()
+	windows, err := newWindows(set, c)
 	if err != nil {
 		return err
 	}
@@ -25,11 +25,11 @@ func Check(t *topology.Topology, set *keys.Set, c Config, asCSV bool) error {
 		return err
 	}
 	size := largest(t, events)
-	cells := float64(windows) * float64(size.Nodes)
+	cells := float64(windows.n) * float64(size.Nodes)
 	if asCSV && cells > MaxRows {
-		return fmt.Errorf("%w: %d windows times %d nodes exceeds the limit of %d CSV rows; use a larger --window", ErrWindow, windows, size.Nodes, MaxRows)
+		return fmt.Errorf("%w: %d windows times %d nodes exceeds the limit of %d CSV rows; use a larger --window", ErrWindow, windows.n, size.Nodes, MaxRows)
 	}
-	extra := 8 * float64(set.Distinct())
+	extra := 12 * float64(set.Distinct())
 	if len(events) > 0 {
 		extra += size.Bytes() + 2*size.DiffBytes()
 	}
@@ -41,30 +41,11 @@ func Check(t *topology.Topology, set *keys.Set, c Config, asCSV bool) error {
 		perCell += 8
 		extra += 48 * float64(min(c.InFlight, set.Len()))
 	}
-	open := mostOpen(set.Len(), windows, of)
+	open := windows.mostOpen()
 	if err := memory.Check(size.Bytes() + extra + perCell*float64(open)*float64(size.Nodes)); err != nil {
 		return fmt.Errorf("%d open windows of %d nodes: %w; sort the trace by time, or use a larger --window", open, size.Nodes, err)
 	}
 	return nil
-}
-
-// mostOpen returns the greatest number of windows whose loads are in memory at
-// once. It is 1 for a trace in order.
-func mostOpen(keys, windows int, of func(i int) int) (most int) {
-	ends, started := windowEnds(keys, windows, of), make([]bool, windows)
-	open, closed := 0, 0
-	for i := range keys {
-		if w := of(i); !started[w] {
-			started[w], open = true, open+1
-			most = max(most, open)
-		}
-		for ; closed < windows && ends[closed] <= i+1; closed++ {
-			if started[closed] {
-				open--
-			}
-		}
-	}
-	return most
 }
 
 // largest returns the greatest total weight that the events lead to, and the

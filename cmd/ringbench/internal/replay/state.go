@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring"
@@ -16,38 +15,34 @@ type state struct {
 	config  Config
 	result  *Result
 	slots   map[string]int // the index of a node in result.Nodes
-	window  func(i int) int
-	start   func(w int) time.Time // start time of a window; nil unless windows are by time
-	owners  []int32               // current owner of each distinct key
-	left    []uint32              // remaining occurrences of each distinct key
-	pending []int                 // keys of each window since the last event
-	ends    []int                 // see windowEnds
-	closed  int                   // number of complete windows
-	width   int                   // length of Load in the last of them
-	weights []int                 // by slot, up to the last node on the ring
-	weight  int                   // total weight of the ring
+	windows *windows
+	owners  []int32 // current owner of each distinct key
+	left    []int   // remaining occurrences of each distinct key
+	pending []int   // keys of each window since the last event
+	ends    []int   // see [windows.ends]
+	closed  int     // number of complete windows
+	width   int     // length of Load in the last of them
+	weights []int   // by slot, up to the last node on the ring
+	weight  int     // total weight of the ring
 
-	bounded *hashring.Bounded
-	flight  []hashring.Lease // a ring buffer of the requests in flight
+	flight *flight // nil without a bound
 }
 
-func (s *state) prepare() error {
-	n, of, err := s.windows()
-	if err != nil {
+func (s *state) prepare() (err error) {
+	if s.windows, err = newWindows(s.set, s.config); err != nil {
 		return err
 	}
-	s.window = of
-	s.result.Windows = make([]Window, n)
-	s.pending, s.ends = make([]int, n), windowEnds(s.set.Len(), n, of)
-	s.left = make([]uint32, s.set.Distinct())
+	s.result.Windows = make([]Window, s.windows.n)
+	s.pending, s.ends = make([]int, s.windows.n), s.windows.ends()
+	s.left = make([]int, s.set.Distinct())
 	for i := range s.left {
-		s.left[i] = uint32(s.set.Count(i))
+		s.left[i] = s.set.Count(i)
 	}
 	if s.config.Bound > 0 {
-		if s.bounded, err = hashring.NewBounded(s.ring, s.config.Bound); err != nil {
+		s.flight = &flight{leases: make([]hashring.Lease, max(min(s.config.InFlight, s.set.Len()), 1))}
+		if s.flight.bounded, err = hashring.NewBounded(s.ring, s.config.Bound); err != nil {
 			return err
 		}
-		s.flight = make([]hashring.Lease, max(min(s.config.InFlight, s.set.Len()), 1))
 		s.result.InFlight = max(s.config.InFlight, 1)
 	}
 	for node := range s.ring.Nodes() {
@@ -56,19 +51,6 @@ func (s *state) prepare() error {
 	s.weigh()
 	s.owners = make([]int32, s.set.Distinct())
 	return s.place(func(int, int32) {})
-}
-
-// windowEnds returns for each of n windows the number of keys after which it and all
-// earlier windows are complete. A trace may be out of order.
-func windowEnds(keys, n int, of func(i int) int) []int {
-	ends := make([]int, n)
-	for i := range keys {
-		ends[of(i)] = i + 1
-	}
-	for w := 1; w < n; w++ {
-		ends[w] = max(ends[w], ends[w-1])
-	}
-	return ends
 }
 
 // slot returns the index of a node, which it appends if it is new.
@@ -100,25 +82,32 @@ func (s *state) place(moved func(i int, owner int32)) error {
 }
 
 func (s *state) replay(events []Event) error {
-	done := 0
-	for i := range s.set.Len() {
-		for len(events) > 0 && events[0].at.keys <= int64(i) {
-			if err := s.change(events[0], i); err != nil {
-				return err
+	runs, done := 0, 0
+	for r := range s.windows.runs() {
+		if runs&0xfff == 0 {
+			if s.config.Progress != nil {
+				s.config.Progress(int64(r.from - done))
+				done = r.from
 			}
-			events = events[1:]
-		}
-		if i&0xfff == 0 {
 			if s.ctx.Err() != nil {
 				return s.ctx.Err()
 			}
-			if s.config.Progress != nil {
-				s.config.Progress(int64(i - done))
-				done = i
+		}
+		runs++
+
+		// An event may fall between two requests of a run.
+		for ; len(events) > 0 && events[0].at.keys < int64(r.to); events = events[1:] {
+			if at := int(events[0].at.keys); at > r.from {
+				s.request(run{r.key, r.from, at, r.window})
+				r.from = at
+			}
+			if err := s.change(events[0], r.from); err != nil {
+				return err
 			}
 		}
-		s.request(i)
-		for s.closed < len(s.ends) && s.ends[s.closed] <= i+1 {
+		s.request(r)
+
+		for s.closed < len(s.ends) && s.ends[s.closed] <= r.to {
 			if err := s.closeWindow(); err != nil {
 				return err
 			}
@@ -132,43 +121,42 @@ func (s *state) replay(events []Event) error {
 	return nil
 }
 
-// request counts one key.
-func (s *state) request(i int) {
-	number := s.window(i)
-	w := &s.result.Windows[number]
+// request counts the requests of a run. If the context ends, the loads may be incomplete.
+func (s *state) request(r run) {
+	n, w := r.to-r.from, &s.result.Windows[r.window]
 	if w.Keys == 0 {
-		w.Start, w.Load = i, make([]int, 0, len(s.result.Nodes))
-		if s.bounded != nil {
+		w.Start, w.Load = r.from, make([]int, 0, len(s.result.Nodes))
+		if s.flight != nil {
 			w.Owners = make([]int, 0, len(s.result.Nodes))
 		}
 	}
-	w.Keys++
-	s.pending[number]++
-	key := s.set.Index(i)
-	s.left[key]--
-	owner := int(s.owners[key])
-	if s.bounded == nil {
-		w.Load = count(w.Load, owner)
+	w.Keys += n
+	s.pending[r.window] += n
+	s.left[r.key] -= n
+
+	owner := int(s.owners[r.key])
+	if s.flight == nil {
+		w.Load = count(w.Load, owner, n)
 		return
 	}
-	w.Owners = count(w.Owners, owner)
-	place := &s.flight[i%len(s.flight)]
-	place.Release() // the oldest request ends; the zero lease does nothing
-	lease, _ := s.bounded.Acquire(s.set.Key(key))
-	*place = lease
-	got := s.slots[lease.Node]
-	w.Load = count(w.Load, got)
-	if got != owner {
-		w.Diverted++
-		s.result.Diverted++
+
+	w.Owners = count(w.Owners, owner, n)
+	got := func(node string, n int) {
+		slot := s.slots[node]
+		w.Load = count(w.Load, slot, n)
+		if slot != owner {
+			w.Diverted += n
+			s.result.Diverted += n
+		}
 	}
+	s.flight.send(s.ctx, s.set.Key(r.key), n, got)
 }
 
-func count(loads []int, slot int) []int {
+func count(loads []int, slot, n int) []int {
 	if missing := slot + 1 - len(loads); missing > 0 {
 		loads = append(loads, make([]int, missing)...)
 	}
-	loads[slot]++
+	loads[slot] += n
 	return loads
 }
 
@@ -193,7 +181,7 @@ func (s *state) change(e Event, i int) error {
 	s.weigh()
 	if err := s.place(func(key int, _ int32) {
 		c.Moved++
-		c.MovedLater += int(s.left[key])
+		c.MovedLater += s.left[key]
 	}); err != nil {
 		return err
 	}
@@ -231,13 +219,14 @@ func (s *state) settle(number int) {
 // closeWindow finds the peaks of the first open window, adds it to the totals, passes it
 // on and drops its lists.
 func (s *state) closeWindow() (err error) {
+	if err := s.ctx.Err(); err != nil { // the loads may be incomplete
+		return err
+	}
+
 	r, i := s.result, s.closed
 	s.settle(i)
 	w := &r.Windows[i]
-	if s.start != nil {
-		at := s.start(i)
-		w.Time = &at
-	}
+	w.Time = s.windows.start(i)
 	if w.Keys == 0 { // never the first window; use the previous window's nodes
 		last := &r.Windows[i-1]
 		w.Start = last.Start + last.Keys
@@ -245,7 +234,7 @@ func (s *state) closeWindow() (err error) {
 	}
 	w.Load = append(w.Load, make([]int, len(w.Fair)-min(len(w.Load), len(w.Fair)))...)
 	w.Peak = s.peak(w.Load, w.Fair)
-	if s.bounded != nil {
+	if s.flight != nil {
 		p := s.peak(w.Owners, w.Fair)
 		w.ByOwner = &p
 	}

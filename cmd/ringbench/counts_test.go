@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+)
+
+// randomTraces returns a trace with counts, and the same trace with each row repeated. Its times
+// are relative milliseconds, slightly out of order.
+func randomTraces(rng *rand.Rand) (counted, repeated string) {
+	counted, repeated = "key,ms,n\n", "key,ms,n\n"
+	for i := range 60 {
+		n := rng.IntN(4)
+		if rng.IntN(8) == 0 {
+			n = rng.IntN(400)
+		}
+		row := fmt.Sprintf("k%d,%d,", rng.IntN(25), 1000*i+rng.IntN(5000))
+		counted += fmt.Sprintln(row, n)
+		repeated += strings.Repeat(row+"1\n", n)
+	}
+	return counted, repeated
+}
+
+// Every command must treat a count as that many rows, also where a window or an event divides them.
+func TestCountsEqualRepeatedRows(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for seed := range uint64(testenv.Size(2, 30, 300)) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		counted, repeated := randomTraces(rng)
+		churn := fmt.Sprintf(`{"at":%d,"op":"add","id":"e"}`+"\n"+`{"at":%d,"op":"remove","id":"a"}`+"\n"+`{"at":"%ds","op":"weight","id":"b","weight":3}`,
+			rng.IntN(600), rng.IntN(1200), rng.IntN(60))
+		writeFiles(t, map[string]string{"old.txt": "a\nb\nc 2\nd\n", "new.txt": "a\nb\n", "churn.ndjson": churn})
+
+		replay := "replay --trace trace.csv --time-field ms:ms --topology old.txt --churn churn.ndjson --json "
+		bounded := fmt.Sprintf(" --bounded %.2f --in-flight %d", 1+rng.Float64(), 1+rng.IntN(40))
+		for _, command := range []string{
+			replay, replay + "--window 10s", replay + "--window 97" + bounded, replay + "--window 10s" + bounded,
+			"plan --from old.txt --to new.txt --keys trace.csv --json",
+			"run --algo ring,bounded --nodes 4 --only balance --keys trace.csv --output csv",
+			"gen --keys trace.csv",
+		} {
+			command += " --format csv:key"
+			writeFiles(t, map[string]string{"trace.csv": repeated})
+			want, _ := expect(t, 0, command)
+			writeFiles(t, map[string]string{"trace.csv": counted})
+			got, _ := expect(t, 0, command+" --count-field n")
+
+			// Only the counted trace has rows to skip, those with a count of 0.
+			if got, want := withoutLines(got, "skipped"), withoutLines(want, "skipped"); got != want {
+				t.Fatalf("seed %d: %s: got\n%s\nwant\n%s", seed, command, got, want)
+			}
+		}
+	}
+}
+
+func withoutLines(text, word string) (kept string) {
+	for line := range strings.Lines(text) {
+		if !strings.Contains(line, word) {
+			kept += line
+		}
+	}
+	return kept
+}
+
+// A billion requests would take minutes, and gigabytes, if a count had a cost of its own.
+func TestLargeCountsCostNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{"old.txt": "a\nb\nc\n", "new.txt": "a\nb\n", "trace.csv": "key,n\nhot,1000000000\ncold,7\n"})
+	for command, want := range map[string]string{
+		"replay --trace trace.csv --topology old.txt --json":                   `"keys": 1000000007`,
+		"replay --trace trace.csv --topology old.txt --json --bounded 1.25":    `"keys": 1000000007`,
+		"plan --from old.txt --to new.txt --keys trace.csv --json":             "1000000007",
+		"run --algo ring,bounded --nodes 3 --only balance --keys trace.csv": "skipped bounded with 3 nodes: it places each request in turn",
+	} {
+		if stdout, stderr := expect(t, 0, command+" --format csv:key --count-field n"); !strings.Contains(stdout+stderr, want) {
+			t.Errorf("%s: the output lacks %q:\n%s%s", command, want, stdout, stderr)
+		}
+	}
+}
