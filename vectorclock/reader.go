@@ -113,7 +113,9 @@ func (l *nameReader) next(r *reader) (string, error) {
 		if err := checkUTF8(name); err != nil {
 			return "", err
 		}
-		rosters.offerName(name, hash)
+		if rosters.admits(hash) {
+			rosters.addName(name, hash)
+		}
 	}
 	l.last, l.hash = name, l.hash+hash
 	return name, checkOrder(before, name, common)
@@ -124,7 +126,7 @@ func (l *nameReader) share(names []string) []string {
 	if l.missed { // a list recurs no more often than its names
 		return exactCopy(names)
 	}
-	return rosters.shareHashed(names, l.hash)
+	return rosters.shareList(names, l.hash)
 }
 
 // nameParts reads the length of the prefix that a name shares with before, and the rest of the name.
