@@ -15,6 +15,7 @@ type Table struct {
 	mu    sync.Mutex
 	own   Claim
 	peers map[string]peerIdentity // by node ID
+	downs int                     // the calls of LinkDown since the last sweep
 
 	exempt [][16]byte // see [Table.Exempt]
 }
@@ -79,14 +80,34 @@ func (t *Table) Track(link transport.LinkID, expected bool) Relation {
 	return t.relate(p)
 }
 
-// ForgetClosed forgets the link to a node if it has ended, or all that have if id is empty.
+// ForgetClosed forgets the link to a node if it has ended.
 func (t *Table) ForgetClosed(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if id == "" {
-		maps.DeleteFunc(t.peers, func(_ string, p peerIdentity) bool { return p.link.Closed() })
-	} else if p, ok := t.peers[id]; ok && p.link.Closed() {
+	t.forgetClosedLocked(id)
+}
+
+func (t *Table) forgetClosedLocked(id string) {
+	if p, ok := t.peers[id]; ok && p.link.Closed() {
 		delete(t.peers, id)
+	}
+}
+
+// sweepShare is the number of links that LinkDown examines per call, on average.
+const sweepShare = 32
+
+// LinkDown is like ForgetClosed for a link that takes no more requests. A retired link ends only after
+// that event, so LinkDown also sweeps the table. It sweeps a large one only now and then: calls by
+// key link most pairs of members, and dozens of those links expire each second.
+func (t *Table) LinkDown(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forgetClosedLocked(id)
+
+	t.downs++
+	if t.downs*sweepShare >= len(t.peers) {
+		t.downs = 0
+		maps.DeleteFunc(t.peers, func(_ string, p peerIdentity) bool { return p.link.Closed() })
 	}
 }
 
