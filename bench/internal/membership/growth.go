@@ -12,7 +12,7 @@ import (
 
 type growthGoals struct {
 	idle   float64 // s from the last join until the cluster is idle
-	join   float64 // ms of CPU time per member for one more join
+	join   float64 // ms of CPU time per member for one more join, in a cluster of joinGoalFrom nodes or more
 	killed float64 // s until all survivors know of the crashes
 }
 
@@ -22,6 +22,10 @@ const (
 
 	// oneHeapMax is the largest cluster that shares one process. A collection of a larger heap stalls the nodes.
 	oneHeapMax = 512
+
+	// joinGoalFrom is the smallest cluster with a goal for the CPU time of a join. In smaller ones, the
+	// handshakes and the loading of the joining node are shared among too few members.
+	joinGoalFrom = 512
 )
 
 // growth grows a cluster to n nodes at a fixed rate, which may overload the machine. Once the
@@ -30,6 +34,13 @@ const (
 //
 // It never forces a garbage collection in a shared process, because that stalls all of its nodes at once.
 func (b *bench) growth(n int, g growthGoals) report.Work {
+	goals := []string{fmt.Sprintf("idle after the last join: ours <= %g s", g.idle)}
+	if n >= joinGoalFrom {
+		goals = append(goals, fmt.Sprintf("CPU per member for one join: ours <= %g ms", g.join))
+	} else {
+		g.join = -1
+	}
+
 	run := func() ([]report.Row, error) {
 		victims := max(n/50, 1)
 		gap := time.Duration(float64(time.Second) / b.env.JoinRate)
@@ -59,10 +70,10 @@ func (b *bench) growth(n int, g growthGoals) report.Work {
 		}
 		return r.rows, nil
 	}
-	return b.work(fmt.Sprintf("growth, %d nodes", n), run,
-		fmt.Sprintf("idle after the last join: ours <= %g s", g.idle), fmt.Sprintf("CPU per member for one join: ours <= %g ms", g.join),
+	goals = append(goals,
 		fmt.Sprintf("2%% killed: ours <= %g s", g.killed), "false positives: ours <= 0",
 		fmt.Sprintf("longest wait for a processor: <= %g s", waitMax.Seconds()))
+	return b.work(fmt.Sprintf("growth, %d nodes", n), run, goals...)
 }
 
 // lateError reports that a cluster of n nodes did not converge, and whether the machine was saturated.

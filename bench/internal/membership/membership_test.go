@@ -3,6 +3,7 @@ package membership
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -128,6 +129,15 @@ func TestQuickRunHasNoRatioForPacketLoss(t *testing.T) {
 		b := &bench{env: report.Env{Quick: quick}}
 		if r := b.payload(s, "payload", 2); (r.Ratio == 3) == quick || (r.Status == report.Skipped) != quick {
 			t.Errorf("quick %v: got the ratio %v and the status %q", quick, r.Ratio, r.Status)
+		}
+	}
+}
+
+func TestJoinHasAGoalOnlyInLargeClusters(t *testing.T) {
+	for n, want := range map[int]bool{8: false, 512: true} {
+		goals := new(bench).growth(n, growthGoals{join: 0.3}).Goals
+		if got := slices.Contains(goals, "CPU per member for one join: ours <= 0.3 ms"); got != want {
+			t.Errorf("%d nodes: got the goals %q; want one for a join: %v", n, goals, want)
 		}
 	}
 }

@@ -13,7 +13,11 @@ import (
 // batchKeys is the number of keys in one batch lookup.
 const batchKeys = 256
 
-// batch compares a batch lookup with a loop over Owner that fills the same slice.
+// cacheBound is the slowdown of single lookups, relative to a small ring, from which they mostly wait for memory.
+const cacheBound = 3.5
+
+// batch compares a batch lookup with a loop over Owner that fills the same slice. A batch gains by
+// overlapping cache misses, so a goal above 1 applies only on a processor whose cache the ring exceeds.
 func (b *bench) batch(n int, times float64) report.Work {
 	name := fmt.Sprintf("batch of %d, per key, %s nodes", batchKeys, size(n))
 	run := func() ([]report.Row, error) {
@@ -21,15 +25,33 @@ func (b *bench) batch(n int, times float64) report.Work {
 		if err != nil {
 			return nil, err
 		}
-		all := measure.Lookups(b.lookups(), b.keys(), batchContenders(f.ours().R))
+		contenders := batchContenders(f.ours().R)
+		if times > 1 {
+			small, err := b.some(10, peer.OurRing)
+			if err != nil {
+				return nil, err
+			}
+			contenders = append(contenders, measure.Contender{Name: "Owner in a loop, 10 nodes", Run: batchContenders(small.ours().R)[1].Run})
+		}
+
+		all := measure.Lookups(b.lookups(), b.keys(), contenders)
 		row := report.NewRow(name, "ns")
 		for _, s := range all {
 			row.Add("ours", "", s)
 		}
-		row.Against(times, all[0], all[1:])
+		goal := times
+		if times > 1 && all[1].Median() < cacheBound*all[2].Median() {
+			goal, row.Note = 1, "the ring mostly fits in this processor's cache"
+		}
+		row.Against(goal, all[0], all[1:2])
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{report.Speedup(times)}, Table: variantsTable}
+
+	listed := report.Speedup(times)
+	if times > 1 {
+		listed += " if the ring exceeds the processor's cache, otherwise " + report.Speedup(1)
+	}
+	return report.Work{Name: name, Run: run, Goals: []string{listed}, Table: variantsTable}
 }
 
 // batchContenders returns the batch lookup and the loop over Owner. Both return the
