@@ -53,9 +53,12 @@ func (b *bench) works(env report.Env) []report.Work {
 	if env.Nodes > 0 || env.Quick {
 		works = append(works, b.growth(b.sizes()[0], growthGoals{idle: 60, join: 0.3, killed: 5}))
 	}
-	lossTraffic := 0.9
+	if env.Nodes == 0 {
+		works = append(works, b.large(largeGoals{calls: 100, join: 1.5}))
+	}
+	lossTraffic := 0.85
 	if b.size() < troubled {
-		lossTraffic = 2 // memberlist gossips far less in a small cluster
+		lossTraffic = 1.8 // memberlist gossips far less in a small cluster
 	}
 	return append(works,
 		b.firstCalls(10).In("links"),

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,13 +46,18 @@ func (p *process) call(o Order) (Called, error) {
 		}
 	}
 
+	nextKey := func() string { return keys[rand.N(len(keys))] }
+	if o.CallAny {
+		nextKey = func() string { return strconv.Itoa(rand.Int()) }
+	}
+
 	var dialed, failed atomic.Int64
 	var calls sync.WaitGroup
 	start := time.Now()
 	for at := time.Duration(0); at < o.Limit; at += o.Gap {
 		time.Sleep(at - time.Since(start))
 		calls.Go(func() {
-			linked, err := p.callers[rand.N(len(p.callers))].CallKey(keys[rand.N(len(keys))])
+			linked, err := p.callers[rand.N(len(p.callers))].CallKey(nextKey())
 			if !linked {
 				dialed.Add(1)
 			}

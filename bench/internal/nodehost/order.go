@@ -7,7 +7,7 @@ package nodehost
 import "time"
 
 // An Order is a command to the child process. At most one of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Faults,
-// Falls, Load, Serve and Call selects the action, and the other fields are its arguments.
+// Falls, Load, Serve, Call and CallAny selects the action, and the other fields are its arguments.
 type Order struct {
 	Start  int           `json:"start,omitempty"`  // start this many nodes, from index First
 	First  int           `json:"first,omitempty"`  // index of the first node that the command applies to
@@ -30,6 +30,8 @@ type Order struct {
 	Load   bool          `json:"load,omitempty"`   // report the load since the last such command
 	Serve  bool          `json:"serve,omitempty"`  // make the nodes answer calls by key
 	Call   int           `json:"call,omitempty"`   // until Limit, call keys of this many nodes, from index First
+
+	CallAny bool `json:"callAny,omitempty"` // like Call, but with keys of any member
 }
 
 // Faults describes the packet loss and the partition to inject.

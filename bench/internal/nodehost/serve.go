@@ -96,7 +96,7 @@ func (p *process) obey(o Order) (a Answer, err error) {
 		a.Load = p.load.next()
 	case o.Serve:
 		err = p.serveCalls()
-	case o.Call > 0:
+	case o.Call > 0 || o.CallAny:
 		a.Called, err = p.call(o)
 	}
 	a.Done, a.Nodes, a.Across = time.Now().UnixNano(), len(p.nodes), p.net.Across()
