@@ -23,7 +23,7 @@ var headlines = map[string]string{
 	"transport.servers": `.* servers, CPU|resident memory of a new server, SetWorkers`,
 
 	"membership": `(join all at once|one node joins|one node leaves, slowest|process killed|unresponsive node), (32|128) nodes|` +
-		`.*packet loss|a broadcast reaches all.*|two halves .*s`,
+		`.*packet loss|a broadcast reaches all.*|two halves .*s|one member among .*`,
 	"membership.idle": `idle: garbage .*, 32 nodes`,
 
 	"entity": `settle after .*, 128 members: (time|calls)`,
