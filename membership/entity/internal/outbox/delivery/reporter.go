@@ -49,7 +49,7 @@ func (r *Reporter) MeasureBacklog(measure func() (store.Backlog, error)) {
 		if b, err := measure(); err == nil { // store.QueueClient records a failure
 			r.mu.Lock()
 			r.backlog = b
-			r.undeliverable.prune(began, b.OldestMessage)
+			r.undeliverable.prune(began, b)
 			r.mu.Unlock()
 		}
 		select {

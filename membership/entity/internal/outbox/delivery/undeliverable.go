@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"maps"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
@@ -15,6 +14,9 @@ type refusal struct {
 	// expires is when a stored row is assumed to be gone, because it has not come back. Another host may
 	// have delivered it. It is zero for a message that this host holds.
 	expires time.Time
+
+	// missed is set if the last measurement found no message as old as this one.
+	missed bool
 }
 
 // undeliverable holds up to maxFailures refusals, by message ID. Reporter.mu guards it.
@@ -38,19 +40,28 @@ func (u undeliverable) note(m *store.Message, err error, returns time.Duration) 
 	if returns > 0 {
 		r.expires = time.Now().Add(returns)
 	}
+	r.missed = false
 	u[m.ID] = r
 }
 
-// prune forgets the rows that are gone, given the age of the oldest message at the time of a measurement.
+// prune forgets the rows that are gone, given a measurement of the backlog and its time.
 //
 // This host does not learn that another has delivered a row. It concludes so if the row has not come back
-// in time, or if it was first refused before the oldest remaining message existed.
-func (u undeliverable) prune(measured time.Time, oldest time.Duration) {
+// in time, or if it was first refused before the oldest remaining message existed. A row has no age while
+// it runs, so unless the queue is empty, the second reason must hold in two measurements in a row.
+func (u undeliverable) prune(measured time.Time, b store.Backlog) {
 	const rounding = time.Second
-	maps.DeleteFunc(u, func(_ string, r refusal) bool {
+	for id, r := range u {
 		if r.expires.IsZero() {
-			return false
+			continue
 		}
-		return measured.After(r.expires) || measured.Sub(r.first) > oldest+rounding
-	})
+		missed := measured.Sub(r.first) > b.OldestMessage+rounding
+		confirmed := r.missed || b.Messages == 0
+		if measured.After(r.expires) || missed && confirmed {
+			delete(u, id)
+			continue
+		}
+		r.missed = missed
+		u[id] = r
+	}
 }
