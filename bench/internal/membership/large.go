@@ -86,7 +86,7 @@ func (c *largeCluster) start(members int) (err error) {
 	}
 	program := filepath.Join(c.dir, "stubs.exe")
 	if out, err := exec.Command("go", "build", "-o", program, stubsCommand).CombinedOutput(); err != nil {
-		return fmt.Errorf("building the stubs, which needs the directory bench: %w: %s", err, out)
+		return fmt.Errorf("building the stubs, which needs a checkout as the working directory: %w: %s", err, out)
 	}
 	if c.stubs, err = child.Start(exec.Command(program)); err != nil {
 		return err

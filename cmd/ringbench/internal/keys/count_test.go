@@ -171,7 +171,7 @@ func TestUnitsOfTimes(t *testing.T) {
 		{column: "0,600|1,200", field: "t:s", last: 1200 * ms},
 		{column: "0|600|1.200", field: "t:ms", last: 1200 * ms, warning: `the time "1.200" is read as 1200`},
 		{column: "1741003200000", field: "t", last: 1741003200 * time.Second},
-		{column: "0|600", field: "t", last: 600 * time.Second, warning: `read as seconds, but "0" is not a plausible Unix time; state the unit, as in --time-field t:ms`},
+		{column: "0|600", field: "t", last: 600 * time.Second, warning: `read as seconds, but "0" is not a plausible Unix time; to state their unit, use --time-field t:ms`},
 		{column: "200000000000", field: "t", last: 2e11 * ms, warning: "read as milliseconds"},
 		{column: "4000000000", field: "t", last: 4e9 * time.Second, warning: "read as seconds"},
 	}

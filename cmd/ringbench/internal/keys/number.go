@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -38,7 +39,7 @@ type guess struct{ text, plain string }
 // learn takes the evidence of a value on the style of its column.
 func (n *numberStyle) learn(s string) {
 	switch {
-	case n.decimal != 0 || ambiguousNumber.MatchString(s):
+	case n.decimal != 0:
 	case isDigits(s):
 		n.short, n.long = n.short || len(s) <= 3, n.long || len(s) > 3
 	default:
@@ -54,21 +55,28 @@ func (n *numberStyle) learn(s string) {
 // plain returns a value in the syntax of package strconv. It reports false if the value is not a
 // number in the column's style.
 func (n *numberStyle) plain(s string) (string, bool) {
+	n.learn(s)
 	if isDigits(s) {
-		n.short, n.long = n.short || len(s) <= 3, n.long || len(s) > 3
 		return s, true
 	}
-
-	n.learn(s)
-	guessed := n.decimal == 0 && ambiguousNumber.MatchString(s)
-	if guessed {
-		n.decimal = n.likelyDecimal(s[len(s)-4])
+	if n.decimal != 0 || !ambiguousNumber.MatchString(s) {
+		return plainNumber(s, cmp.Or(n.decimal, '.'))
 	}
 
-	decimal := n.decimal
-	if decimal == 0 { // the value has neither mark
-		decimal = '.'
+	mark := s[len(s)-4]
+	n.decimal = n.likelyDecimal(mark)
+	plain, ok := plainNumber(s, n.decimal)
+
+	// A decimal point needs no warning, nor does a grouping comma among short integers.
+	usual := n.decimal == '.' && (mark == '.' || n.short)
+	if !usual {
+		n.guess = &guess{s, plain}
 	}
+	return plain, ok
+}
+
+// plainNumber converts a number with the given decimal mark to the syntax of package strconv.
+func plainNumber(s string, decimal byte) (string, bool) {
 	parts := numberPatterns[decimal].FindStringSubmatch(s)
 	if parts == nil {
 		return "", false
@@ -77,13 +85,7 @@ func (n *numberStyle) plain(s string) (string, bool) {
 	if fraction := strings.TrimRight(parts[2], "0"); fraction != "" {
 		plain += "." + fraction
 	}
-	plain += parts[3]
-
-	// A point that starts a fraction is the notation of programs, and a comma between groups the English one.
-	if usual := decimal == '.' && (s[len(s)-min(len(s), 4)] == '.' || n.short); guessed && !usual {
-		n.guess = &guess{s, plain}
-	}
-	return plain, true
+	return plain + parts[3], true
 }
 
 // likelyDecimal returns the decimal mark of a column whose only evidence is integers, and an

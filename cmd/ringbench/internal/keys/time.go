@@ -97,13 +97,14 @@ func (r *reading) warnOfTimes(f Format) {
 	p := &r.times
 	r.warnOfGuess("time", &p.style)
 
+	// The times of a detected log have no field whose unit the user could state.
 	advice := ""
-	if field := f.time; f.kind == kindRegexp || field != "" {
-		advice = fmt.Sprintf("; state the unit, as in --time-field %s:ms (ns, us, ms, s, m, h or d)", cmp.Or(field, "time"))
+	if f.time != "" || f.kind == kindRegexp {
+		advice = fmt.Sprintf("; to state their unit, use --time-field %s:ms, or ns, us, s, m, h or d", cmp.Or(f.time, "time"))
 	}
 	switch {
 	case p.serial:
-		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601%s", strings.Replace(advice, "state", "otherwise state", 1))
+		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601%s", advice)
 	case p.implausible != "":
 		r.warn("the times are read as %s, but %s is not a plausible Unix time%s", unitNames[p.assumed], textfile.Excerpt(p.implausible), advice)
 	}
