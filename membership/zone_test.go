@@ -198,23 +198,26 @@ func link(ctx context.Context, from, to *membership.Cluster) error {
 	return err
 }
 
-// The operator acts on the insertion, before the node's declaration has arrived.
+// The operator acts on the insertion at any moment before the node's declaration arrives.
 func TestDeclaredZoneUndoesNoChangeOfAnOperator(t *testing.T) {
+	const latency = 100 * time.Millisecond
 	race := func(t *testing.T, change membership.Changes, check func(*world)) {
-		bubble(t, clustertest.Config{Node: withZones}, 1, func(w *world) {
-			n1, n2 := w.Node("n1"), w.Add("n2")
-			w.Network().Change("n2", "n1", func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 100*time.Millisecond, 100*time.Millisecond })
-			w.Network().Change("n1", "n2", func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 100*time.Millisecond, 100*time.Millisecond })
-			w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2", Addr: n2.Addr()}))
-			for n2.Alone() {
-				elapse(time.Millisecond)
-			}
-			p, err := n1.Plan(change)
-			w.ok("plan", err)
-			w.ok("commit", p.Commit(w.Context()))
-			elapse(time.Minute)
-			check(w)
-		})
+		for delay := latency / 2; delay < 4*latency; delay += latency {
+			bubble(t, clustertest.Config{Node: withZones}, 1, func(w *world) {
+				n1, n2 := w.Node("n1"), w.Add("n2")
+				slow := transporttest.Faults{DelayMin: latency, DelayMax: latency}
+				w.Network().Set("n1", "n2", slow)
+				w.Network().Set("n2", "n1", slow)
+				w.ok("link", link(w.Context(), n1, n2))
+				w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2", Addr: n2.Addr()}))
+				elapse(delay)
+				p, err := n1.Plan(change)
+				w.ok("plan", err)
+				w.ok("commit", p.Commit(w.Context()))
+				elapse(time.Minute)
+				check(w)
+			})
+		}
 	}
 
 	race(t, membership.Changes{Remove: []string{"n2"}}, func(w *world) { w.wantRing("n1", "n1") })
