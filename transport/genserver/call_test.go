@@ -361,6 +361,8 @@ func TestCallsEndOnceAndAreHandledAtMostOnce(t *testing.T) {
 						answered.Add(1)
 					case errors.Is(err, transport.ErrTimeout):
 						failed.Add(1)
+					case errors.Is(err, transport.ErrOverload):
+						runs[n].Add(1) // so that a run of a refused call counts as its second
 					default:
 						p.t.Errorf("call %d ended with %d, %v", n, got, err)
 					}

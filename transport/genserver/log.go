@@ -103,6 +103,16 @@ func (ep *endpoint) logUnfinished(message string, n int) {
 	}
 }
 
+// logOverload logs the start or the end of an overload.
+func (ep *endpoint) logOverload(begins bool) {
+	log, stats := failureLogger(ep.k), ep.count()
+	if !begins {
+		log.Info("server is no longer overloaded", "server", Label(ep.name))
+		return
+	}
+	log.Warn("server is overloaded: its calls are refused or time out", "server", Label(ep.name), "waiting", stats.Waiting, "async", stats.Async)
+}
+
 // logFailure logs an error of the server's life cycle.
 func logFailure(k Kernel, message, server string, err error) {
 	_, text, _ := describe(err)

@@ -211,3 +211,21 @@ func TestPanicInAnObserverCrashesOnlyItsServer(t *testing.T) {
 		j.want(p.t, 1, "Observe callback panicked", "no such label")
 	})
 }
+
+func TestOverloadIsLoggedWhenItBeginsAndEnds(t *testing.T) {
+	bubble(t, func(w *world) {
+		j := new(journal)
+		k := w.node("c", func(c *transport.Config) { c.Logger = slog.New(slog.NewTextHandler(j, nil)) })
+		l := startLoaded(&place{w, k, k}, "s", false, 1)
+		l.offer(0.8, 3*time.Second)
+		j.want(t, 0, "overloaded")
+
+		l.offer(2, 10*time.Second)
+		j.want(t, 1, "level=WARN", "server is overloaded", "server=s")
+		j.want(t, 1, "overloaded")
+
+		elapse(20 * time.Second)
+		j.want(t, 1, "level=INFO", "server is no longer overloaded", "server=s")
+		j.want(t, 2, "overloaded")
+	})
+}

@@ -2,6 +2,7 @@ package genserver_test
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"runtime/metrics"
 	"strconv"
@@ -116,13 +117,18 @@ func TestDefaultDeadlinesOfQuietAndBusyServers(t *testing.T) {
 				}
 			}
 
-			before := goroutinesCreated()
-			for range bursts {
-				burst()
-				elapse(200 * time.Millisecond)
+			// The count includes the goroutines of the whole process, which can only add to it.
+			least := uint64(math.MaxUint64)
+			for range 3 {
+				before := goroutinesCreated()
+				for range bursts {
+					burst()
+					elapse(200 * time.Millisecond)
+				}
+				least = min(least, goroutinesCreated()-before)
 			}
-			if n := goroutinesCreated() - before; n > tt.firings+slackGoroutines {
-				w.t.Errorf("%d bursts of %d calls fired %d timers, want at most %d", bursts, tt.calls, n, tt.firings)
+			if least > tt.firings+slackGoroutines {
+				w.t.Errorf("%d bursts of %d calls fired %d timers, want at most %d", bursts, tt.calls, least, tt.firings)
 			}
 
 			for _, pause := range []time.Duration{0, tick - 1, tick, 2*tick - 1, 2 * tick} {

@@ -129,6 +129,7 @@ func (u *surge) work(id int) (by string, err error) {
 
 // call calls work, and records the result.
 func (u *surge) call(id int, mayFail bool) {
+	began := time.Now()
 	by, err := u.work(id)
 	safeToRetry := transport.NotDelivered
 	if u.isOfEntity() {
@@ -144,6 +145,9 @@ func (u *surge) call(id int, mayFail bool) {
 		u.Errorf("a call has failed after the overload: %v", err)
 	case errors.Is(err, transport.ErrOverload) && safeToRetry(err):
 		u.calls.refused = append(u.calls.refused, id)
+		if took := time.Since(began); took < time.Second/2 && u.target != entityInStore {
+			u.Errorf("a call was refused after %v, within half of its time", took)
+		}
 	case !errors.Is(err, transport.ErrTimeout):
 		u.Errorf("a call has failed with %v, want a timeout or a refusal", err)
 	}

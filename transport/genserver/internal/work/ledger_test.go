@@ -11,8 +11,6 @@ const second = time.Second
 
 func at(seconds int) time.Time { return time.Unix(int64(1000+seconds), 0) }
 
-func now() time.Time { return at(0) }
-
 func TestTreatmentOfEachKindOfFunction(t *testing.T) {
 	tests := []struct {
 		name             string
@@ -36,7 +34,7 @@ func TestTreatmentOfEachKindOfFunction(t *testing.T) {
 			t.Errorf("%s: awaited %t, bounded %t", tt.name, awaited, l.IsFull())
 		}
 
-		l.End(&tt.f, now)
+		l.End(&tt.f, at(0))
 		if l.Awaited() != 0 || l.IsFull() || l.StopWait(at(1), time.Time{}, 5*second) != 0 {
 			t.Errorf("%s: it still counts after its end", tt.name)
 		}
@@ -66,7 +64,7 @@ func TestStopWait(t *testing.T) {
 			l.Begin(&funcs[i], at(began))
 		}
 		if tt.ends >= 0 {
-			l.End(&funcs[tt.ends], now)
+			l.End(&funcs[tt.ends], at(0))
 		}
 		l.Promise(at(1), tt.promised)
 		if got := l.StopWait(at(3), tt.by, 5*second); got != tt.want {
@@ -88,8 +86,42 @@ func TestLiftedFunctionsFreeNoLaterSlot(t *testing.T) {
 	}
 
 	l.Begin(&next, at(5))
-	l.End(&hung, now)
+	l.End(&hung, at(0))
 	if !l.IsFull() {
 		t.Error("the end of a lifted function has freed the slot of another")
+	}
+}
+
+func TestBacklogOmitsFunctionsThatOutliveTheOthers(t *testing.T) {
+	type group struct{ n, began int }
+	tests := []struct {
+		name    string
+		running []group
+		ended   [][2]int // the times at which each has begun and ended
+		want    int      // at the time 60
+	}{
+		{"none has ended", []group{{150, 0}}, nil, 0},
+		{"a burst that is worked off", []group{{150, 0}}, [][2]int{{0, 59}}, 150},
+		{"few functions", []group{{50, 0}}, [][2]int{{0, 59}}, 0},
+		{"the last has ended long ago", []group{{150, 0}}, [][2]int{{0, 45}}, 0},
+		{"subscriptions beside short functions", []group{{150, 0}}, [][2]int{{58, 59}}, 0},
+		{"a backlog beside short functions", []group{{150, 0}}, [][2]int{{0, 50}, {58, 59}}, 150},
+		{"a backlog beside subscriptions", []group{{500, 0}, {150, 50}}, [][2]int{{50, 59}}, 150},
+	}
+	for _, tt := range tests {
+		var l work.Ledger
+		for _, g := range tt.running {
+			for range g.n {
+				l.Begin(new(work.Func), at(g.began))
+			}
+		}
+		for _, times := range tt.ended {
+			f := new(work.Func)
+			l.Begin(f, at(times[0]))
+			l.End(f, at(times[1]))
+		}
+		if got, _ := l.Backlog(at(60)); got != tt.want {
+			t.Errorf("%s: Backlog = %d, want %d", tt.name, got, tt.want)
+		}
 	}
 }

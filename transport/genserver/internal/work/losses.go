@@ -1,0 +1,149 @@
+package work
+
+import (
+	"slices"
+	"time"
+)
+
+// Calls holds the totals of a server's calls.
+type Calls struct {
+	// Taken counts the calls that have reached the head of the mailbox, or were rejected by a full one.
+	Taken uint64
+
+	// Refused counts those that were shed or rejected.
+	Refused uint64
+
+	// Late counts the calls whose time has run out, in the mailbox or afterward.
+	Late uint64
+
+	// Expired counts the calls that have ended in the mailbox, because they timed out or were canceled.
+	Expired uint64
+}
+
+// Lost returns a number that grows whenever a call is lost.
+func (c Calls) Lost() uint64 { return c.Refused + c.Late + c.Expired }
+
+func (c Calls) minus(d Calls) Calls {
+	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late, c.Expired - d.Expired}
+}
+
+// The share of lost calls that makes a server overloaded, as its inverse. A queue shows that the losses are not those
+// of a few slow handlers, or of callers that have found their answer elsewhere.
+const (
+	lossShare       = 10
+	queuedLossShare = 50
+
+	// standingTime is the time for which a mailbox must have held messages to count as such a queue.
+	standingTime = 20 * time.Second
+)
+
+// fails reports whether the calls of one period show an overload.
+func (c Calls) fails(standing bool) bool {
+	if standing || c.Refused > 0 {
+		return (c.Refused+max(c.Late, c.Expired))*queuedLossShare >= c.Taken
+	}
+	return c.Late > 0 && c.Late*lossShare >= c.Taken
+}
+
+// An overload must show in failingMin of the last periodCount periods. One short stall does not.
+const (
+	periodCount = 6
+	failingMin  = 4
+)
+
+// An overload is reported for holdFactor of its usual periods after its last loss, within these limits.
+const (
+	holdFactor = 4
+	holdMin    = 15 * time.Second
+	holdMax    = 5 * time.Minute
+)
+
+// A lasting overload is reported for 1/lastingShare of its length, up to lastingHoldMax, because the losses of a slight
+// one come in clusters.
+const (
+	lastingShare   = 4
+	lastingHoldMax = time.Minute
+)
+
+// Losses decides from regular samples whether a server is overloaded. It divides them into periods, each of which ends
+// with a sample that has a further loss. The verdict thus depends on the share of the lost calls, and not on their rate.
+type Losses struct {
+	periods []period // oldest first
+
+	began      time.Time // the current period
+	base, last Calls     // at its start, and in the latest sample
+
+	queuedSince  time.Time // zero if the mailbox was empty in the latest sample
+	since, until time.Time // the start and the end of the report
+}
+
+type period struct {
+	length time.Duration
+	fails  bool
+}
+
+// Observe records a sample. queued reports whether the mailbox holds a message.
+func (l *Losses) Observe(now time.Time, c Calls, queued bool) {
+	if l.began.IsZero() {
+		l.began, l.base = now, c
+	}
+	l.last = c
+	switch {
+	case !queued:
+		l.queuedSince = time.Time{}
+	case l.queuedSince.IsZero():
+		l.queuedSince = now
+	}
+
+	calls := c.minus(l.base)
+	if calls.Lost() == 0 {
+		return
+	}
+	standing := queued && now.Sub(l.queuedSince) >= standingTime
+	ended := period{length: now.Sub(l.began), fails: calls.fails(standing)}
+	l.periods = append(l.periods[max(len(l.periods)+1-periodCount, 0):], ended)
+	l.began, l.base = now, c
+
+	var lengths []time.Duration
+	for _, p := range l.periods {
+		if p.fails {
+			lengths = append(lengths, p.length)
+		}
+	}
+	switch {
+	case ended.fails && len(lengths) >= failingMin:
+		slices.Sort(lengths)
+		usual := lengths[len(lengths)/2]
+		l.report(now, min(max(holdFactor*usual, holdMin), holdMax))
+	case calls.Refused > 0 && calls.Refused*lossShare >= calls.Taken: // so many need no further proof
+		l.report(now, holdMin)
+	}
+}
+
+func (l *Losses) report(now time.Time, hold time.Duration) {
+	if !l.IsOverloaded(now) {
+		l.since = now
+	}
+	hold = max(hold, min(now.Sub(l.since)/lastingShare, lastingHoldMax))
+	if until := now.Add(hold); until.After(l.until) {
+		l.until = until
+	}
+}
+
+// Forget discards the evidence so far, but does not end a report.
+func (l *Losses) Forget() { *l = Losses{since: l.since, until: l.until} }
+
+// IsOverloaded reports the verdict.
+func (l *Losses) IsOverloaded(now time.Time) bool { return now.Before(l.until) }
+
+// IsCalm reports whether the samples may end: enough calls have passed without a loss, or enough time.
+func (l *Losses) IsCalm(now time.Time) bool {
+	calm, calls := now.Sub(l.began), l.last.Taken-l.base.Taken
+	switch {
+	case l.IsOverloaded(now):
+		return false
+	case calm >= holdMin && calls > periodCount*queuedLossShare:
+		return true
+	}
+	return calm >= holdMax
+}
