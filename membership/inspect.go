@@ -87,46 +87,7 @@ func (c *Cluster) roundTrip(ctx context.Context, node string) time.Duration {
 	return max(rtt, time.Nanosecond) // a coarse clock may not have advanced
 }
 
-// A Server holds the message statistics of one of a node's GenServers.
-type Server struct {
-	// Name is the name under which the server is registered.
-	Name string `json:"name"`
-	// Waiting is the number of messages now in its mailbox.
-	Waiting int `json:"waiting"`
-	// Handled is the number of messages dispatched, including those for an event that
-	// has no handler.
-	Handled uint64 `json:"handled"`
-	// Failed is the number of handled messages that ended with an error.
-	Failed uint64 `json:"failed"`
-	// Lost is the number of messages never dispatched, because the mailbox was full,
-	// the call expired or the server stopped.
-	Lost uint64 `json:"lost"`
-	// Crashes is the number of times that the server crashed.
-	Crashes uint64 `json:"crashes"`
-}
-
-// Servers returns the statistics of this node's GenServers, sorted by name. It includes
-// the servers that this package runs, and omits keyed servers; see [genserver.Label].
-func (c *Cluster) Servers() []Server {
-	var servers []Server
-	for _, name := range c.kernel.Names() {
-		if genserver.Label(name) != name {
-			continue
-		}
-		if s, ok := genserver.StatsOf(c.kernel, name); ok {
-			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Shed + s.Unhandled, s.Crashes})
-		}
-	}
-	slices.SortFunc(servers, func(a, b Server) int { return strings.Compare(a.Name, b.Name) })
-	return servers
-}
-
 // Links calls [Cluster.Links] on the remote node.
 func (o Operator) Links(ctx context.Context) ([]Link, error) {
 	return genserver.Call[[]Link](ctx, o.Kernel, o.ref(), cmdLinks, struct{}{})
-}
-
-// Servers calls [Cluster.Servers] on the remote node.
-func (o Operator) Servers(ctx context.Context) ([]Server, error) {
-	return genserver.Call[[]Server](ctx, o.Kernel, o.ref(), cmdServers, struct{}{})
 }

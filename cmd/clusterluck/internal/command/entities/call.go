@@ -172,7 +172,7 @@ func completeServer(e *app.Env) cobra.CompletionFunc {
 			return names, directive
 		}
 		e.AskBriefly(func(ctx context.Context, c *client.Client) error {
-			servers, err := c.Servers(ctx)
+			servers, _, err := report.ServersOf(ctx, c.Operator)
 			for _, s := range servers {
 				names = append(names, s.Name)
 			}

@@ -23,14 +23,18 @@ func NewServersCommand(e *app.Env) *cobra.Command {
 		Short: "list the GenServers of a node",
 		Long: `servers lists a node's GenServers, including the cluster's internal ones. WAITING is the mailbox
 length, FAILED counts requests that returned an error, and LOST counts messages that were discarded
-without running a handler. The row $KIND/* sums up the entities of a kind, without counting their failures.`,
+without running a handler. The row $KIND/* sums up the entities of a kind, without counting their failures.
+Of more than 65,536 servers, it lists the 1,000 busiest.`,
 		Example: "  clusterluck servers\n  clusterluck servers ams-2",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return askNode(cmd.Context(), e, args, func(ctx context.Context, o membership.Operator) error {
-				servers, err := o.Servers(ctx)
+				servers, cut, err := report.ServersOf(ctx, o)
 				if err != nil {
 					return err
+				}
+				if cut != "" {
+					e.Note("%s", cut)
 				}
 				state, err := o.State(ctx)
 				if err != nil {

@@ -52,6 +52,7 @@ type sample struct {
 	state    membership.State
 	links    []membership.Link
 	servers  []membership.Server
+	cut      string // says that servers is incomplete, or is empty
 	entities []membership.EntityStats
 }
 
@@ -67,7 +68,7 @@ func takeSample(ctx context.Context, e *app.Env, o membership.Operator) (s sampl
 	if s.entities, err = report.EntitiesOf(ctx, o, s.state); err != nil {
 		return s, err
 	}
-	s.servers, err = o.Servers(ctx)
+	s.servers, s.cut, err = report.ServersOf(ctx, o)
 	s.servers = append(report.KindServers(s.state, s.entities), s.servers...)
 	s.at = time.Now()
 	return s, err
@@ -159,9 +160,16 @@ func writeTop(w io.Writer, last, now sample) {
 	for _, s := range last.servers {
 		served[s.Name] = s
 	}
+	if now.cut != "" {
+		fmt.Fprintln(w, cli.Line(now.cut))
+	}
 	servers := cli.NewGrid("SERVER", ">MAILBOX", ">HANDLED/S", ">FAILED/S", ">LOST/S", ">CRASHES")
 	for _, s := range now.servers {
-		was := served[s.Name]
+		was, listed := served[s.Name]
+		if !listed && last.cut != "" { // its earlier counters are unknown
+			servers.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), "-", "-", "-", fmt.Sprint(s.Crashes))
+			continue
+		}
 		servers.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), rate(s.Handled, was.Handled), report.Failures(s, rate(s.Failed, was.Failed)), rate(s.Lost, was.Lost), fmt.Sprint(s.Crashes))
 	}
 	_, _ = servers.WriteTo(w)

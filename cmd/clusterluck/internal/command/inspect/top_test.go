@@ -39,3 +39,15 @@ func TestRatesRestartWithNewConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestCutListShowsNoRateOfANewcomer(t *testing.T) {
+	then := time.Now()
+	last := sample{at: then, cut: "the list is cut", servers: []membership.Server{{Name: "old", Handled: 10}}}
+	now := sample{at: then.Add(time.Second), cut: last.cut, servers: []membership.Server{{Name: "old", Handled: 30}, {Name: "new", Handled: 999}}}
+	var page strings.Builder
+	writeTop(&page, last, now)
+	words := strings.Join(strings.Fields(page.String()), " ")
+	if want := "the list is cut SERVER MAILBOX HANDLED/S FAILED/S LOST/S CRASHES old 0 20 0 0 0 new 0 - - - 0"; !strings.HasSuffix(words, want) {
+		t.Errorf("the page does not end with %q:\n%s", want, &page)
+	}
+}
