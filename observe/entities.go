@@ -14,7 +14,7 @@ var (
 	mDiscarded = counter("entities_discarded", "Entity states lost on this node.", "kind")
 	mExpired   = counter("entities_expired", "Entity states dropped because they were unused for too long.", "kind")
 	mConflicts = counter("entity_conflicts", "Writes in store mode that lost a compare-and-swap.", "kind")
-	mOverLimit = counter("entity_calls_refused", "Calls rejected because they exceeded a limit of the kind.", "kind")
+	mOverLimit = counter("entity_calls_refused", "Calls that an overloaded entity has shed, or that exceeded a limit of the kind.", "kind")
 	mCommits   = counter("entity_commits", "Updates of entities that were committed.", "kind")
 	mCrashed   = counter("entity_crashes", "Entity handlers that panicked.", "kind")
 	mKilled    = counter("entity_kills", "Hung entity handlers that were killed.", "kind")

@@ -9,7 +9,7 @@ var (
 	mPoolFailing = gauge("pool_failing", "1 if a pool is empty, and a request of this node has failed for that reason within a minute.", "pool")
 	mServerDead  = gauge("server_dead", "1 if a GenServer has crashed permanently or is not running, and fails this node's share of a pool's requests.", "server")
 
-	mServerOverloaded = gauge("server_overloaded", "1 if a GenServer sheds load, its calls keep timing out, or it has more casts than a stop could finish.", "server")
+	mServerOverloaded = gauge("server_overloaded", "1 if a GenServer keeps refusing calls or letting them time out, or has more casts than a stop could finish.", "server")
 )
 
 // poolGauges holds the values of one label. Those of several pools are added up only under the label other.
