@@ -1,6 +1,9 @@
 package overload
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A stage describes one process of a service.
 type stage struct {
@@ -16,6 +19,9 @@ type stage struct {
 
 	// MaxAsync is the argument of SetMaxAsync. gRPC ignores it.
 	MaxAsync int
+
+	// Mailbox, if not 0, is the length of a mailbox that rejects further requests. gRPC ignores it.
+	Mailbox int
 
 	// PerMember, if not 0, limits the calls that a front has open to one worker. gRPC ignores it.
 	PerMember int
@@ -76,6 +82,19 @@ func (b bench) twoStages() design {
 func (b bench) hotEntity() design {
 	host := stage{Kind: entityHost, Cost: ms}
 	return design{name: HotEntityName, deadline: b.deadline / 10, roundTrip: 2 * ms, workers: []stage{host}}
+}
+
+// withShortMailbox returns d with a mailbox that holds a fifth of the deadline's work, in its first stage.
+func withShortMailbox(d design) design {
+	d.name += " with a short mailbox"
+	d.workers = slices.Clone(d.workers)
+	first := &d.workers[0]
+	if d.front != nil {
+		d.front = new(*d.front)
+		first = d.front
+	}
+	first.Mailbox = int(d.capacity() * d.deadline.Seconds() / 5)
+	return d
 }
 
 // withSlowMember returns two stages, whose second has a healthy worker and one that is ten times slower.

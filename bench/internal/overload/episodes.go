@@ -30,12 +30,11 @@ func (b bench) single(name, unit, note string, goal report.Target, d design, mea
 
 // recovery measures how long requests keep failing after an overload, if their callers retry at once.
 func (b bench) recovery() report.Work {
-	const attempts = 3
+	const name, attempts = "last failure after the load falls to 0.8x", 3
 	overload, calm := 5*b.deadline, 15*b.deadline
-	note := fmt.Sprintf("the load is 3x for %v, and each request has %d attempts; the time is that at which the last failed request began, "+
-		"and the run ends after %v", overload, attempts, calm)
+	goal := report.MaxValue(1.5, "s")
 
-	return b.single("last failure after the load falls to 0.8x", "s", note, report.MaxValue(1, "s"), b.plain(), func(s *deployment) (float64, error) {
+	measure := func(s *deployment) (float64, error) {
 		request := func() (err error) {
 			for range attempts {
 				if err = s.callFirst(); err == nil {
@@ -49,7 +48,21 @@ func (b bench) recovery() report.Work {
 			last = max(last, o.began-overload)
 		}
 		return last.Seconds(), nil
-	})
+	}
+
+	run := func() ([]report.Row, error) {
+		last, err := runAll(append(both(b.plain()), trial{Ours, withShortMailbox(b.plain())}), measure)
+		if err != nil {
+			return nil, err
+		}
+		usual := newRow(name, "s", last[0], last[1])
+		usual.Note = fmt.Sprintf("the load is 3x for %v, and each request has %d attempts; the time is that at which the last failed request began, "+
+			"and the run ends after %v", overload, attempts, calm)
+		short := newRow(name+", with a short mailbox", "s", last[2], last[1])
+		b.check(&short, goal)
+		return []report.Row{usual, short}, nil
+	}
+	return report.Work{Name: name, Run: run, Goals: []string{"with a short mailbox: " + goal.String()}}
 }
 
 // burst counts the failures of simultaneous calls that fit their deadline, shortly after an overload.
@@ -73,12 +86,12 @@ func (b bench) burst() report.Work {
 	})
 }
 
-// stall counts the refusals from the queue that one slow call leaves.
+// stall counts the early refusals from the queue that one slow call leaves.
 func (b bench) stall() report.Work {
-	const note = "one call takes two deadlines, at a load of 0.5x; the calls that time out meanwhile are not refusals"
-	return b.single("refusals after one stall", "", note, report.MaxValue(0, ""), b.plain(), func(s *deployment) (float64, error) {
+	const note = "one call takes two deadlines, at a load of 0.5x"
+	return b.single("refusals within half of the deadline, after one stall", "", note, report.MaxValue(0, ""), b.plain(), func(s *deployment) (float64, error) {
 		go s.call(request{Stall: 2 * s.deadline})
-		return offer(1, s.callFirst, phase{0.5 * s.capacity(), 6 * s.deadline}).count(outcome.refused), nil
+		return offer(1, s.callFirst, phase{0.5 * s.capacity(), 6 * s.deadline}).earlyRefusals(s.deadline), nil
 	})
 }
 

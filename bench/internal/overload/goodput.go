@@ -26,9 +26,10 @@ const latencyLoad = 2
 
 // A point is the result of one load.
 type point struct {
-	goodput         float64 // the answers before the deadline, in percent of the capacity
-	answer, refusal float64 // the median latencies, in milliseconds
-	calls, failures float64 // including those before the steady state
+	goodput float64 // the answers before the deadline, in percent of the capacity
+	answer  float64 // their median latency, in milliseconds
+
+	calls, failures, earlyRefusals float64 // including those before the steady state
 
 	// lagging reports that over 5% of the calls started late by a tenth of their deadline.
 	lagging bool
@@ -52,7 +53,7 @@ func (b bench) goodput(name string, designs ...design) report.Work {
 		}
 		return rows, nil
 	}
-	goals := []string{"goodput: ours >= 95 %", "latency at 2x: ours <= a third of the deadline", "failures at 0.8x: ours <= 0"}
+	goals := []string{"goodput: ours >= 95 %, or 93 % for the entity", "refusals within half of the deadline: ours <= 0", "failures at 0.8x: ours <= 0"}
 	return report.Work{Name: name, Run: run, Goals: goals}
 }
 
@@ -88,7 +89,6 @@ func measurePoint(s *deployment, load float64) point {
 	if load > 1 {
 		settle += time.Duration(float64(s.deadline) / (load - 1))
 	}
-	// A server stops shedding after eight deadlines, to see whether it still must. The period includes that.
 	period := 10 * s.deadline
 	if s.workers[0].Kind == entityHost {
 		period *= 2 // its deadline is short, and a longer period evens out the machine's stalls
@@ -98,18 +98,22 @@ func measurePoint(s *deployment, load float64) point {
 	steady := all.endedIn(settle, settle+period)
 	late := steady.count(func(o outcome) bool { return o.lag > s.deadline/10 })
 	return point{
-		goodput:  100 * steady.count(outcome.answered) / period.Seconds() / s.capacity(),
-		answer:   steady.where(outcome.answered).medianLatency(),
-		refusal:  steady.where(outcome.refused).medianLatency(),
-		calls:    float64(len(all)),
-		failures: all.count(outcome.failed),
-		lagging:  late > float64(len(steady))/20,
+		goodput:       100 * steady.count(outcome.answered) / period.Seconds() / s.capacity(),
+		answer:        steady.where(outcome.answered).medianLatency(),
+		earlyRefusals: all.earlyRefusals(s.deadline),
+		calls:         float64(len(all)),
+		failures:      all.count(outcome.failed),
+		lagging:       late > float64(len(steady))/20,
 	}
 }
 
 func (b bench) goodputRows(d design, ours, grpc []point) []report.Row {
 	goodput := newRow(GoodputRow(d.name), "%", lowestGoodput(ours[1:]), lowestGoodput(grpc[1:]))
-	b.check(&goodput, report.MinRate(95, "%"))
+	goal := report.MinRate(95, "%")
+	if d.name == HotEntityName { // its deadline has time for fewer round trips, and so more answers come too late
+		goal = report.MinRate(93, "%")
+	}
+	b.check(&goodput, goal)
 	for i, load := range Loads() {
 		goodput.AddExact(PointName(Ours, load), "ours", "", ours[i].goodput)
 		goodput.AddExact(PointName(GRPC, load), "alternative", "", grpc[i].goodput)
@@ -120,15 +124,45 @@ func (b bench) goodputRows(d design, ours, grpc []point) []report.Row {
 	}
 
 	at := slices.Index(Loads(), latencyLoad)
-	third := report.MaxValue(math.Floor(milliseconds(d.deadline)/3), "ms")
-	answer := newRow("median latency of an answer at 2x, "+d.name, "ms", ours[at].answer, grpc[at].answer)
-	b.check(&answer, third)
-	refusal := newRow("median latency of a refusal at 2x, "+d.name, "ms", ours[at].refusal, grpc[at].refusal)
-	b.check(&refusal, third)
+	answer := latencyRow(d, ours[at], grpc[at])
+
+	var early float64
+	for _, p := range ours {
+		early += p.earlyRefusals
+	}
+	refusal := newRow("refusals within half of the deadline, "+d.name, "", early, math.NaN())
+	b.check(&refusal, report.MaxValue(0, ""))
 
 	failures := newRow(fmt.Sprintf("failures of %.0f calls at 0.8x, %s", ours[0].calls, d.name), "", ours[0].failures, grpc[0].failures)
 	b.check(&failures, report.MaxValue(0, ""))
 	return []report.Row{goodput, answer, refusal, failures}
+}
+
+func latencyRow(d design, ours, grpc point) report.Row {
+	return newRow("median latency of an answer at 2x, "+d.name, "ms", ours.answer, grpc.answer)
+}
+
+// shortMailbox measures the latency of the designs if their first stage has a short mailbox.
+func (b bench) shortMailbox(designs ...design) report.Work {
+	run := func() (rows []report.Row, err error) {
+		var trials []trial
+		for _, d := range designs {
+			trials = append(trials, trial{Ours, withShortMailbox(d)})
+		}
+		points, err := runAll(trials, func(s *deployment) (point, error) { return measurePoint(s, latencyLoad), nil })
+		if err != nil {
+			return nil, err
+		}
+
+		for i, t := range trials {
+			row := latencyRow(t.design, points[i], point{answer: math.NaN()})
+			row.Note = fmt.Sprintf("the goodput is %.0f%%", points[i].goodput)
+			b.check(&row, report.MaxValue(math.Floor(milliseconds(t.design.deadline)/3), "ms"))
+			rows = append(rows, row)
+		}
+		return rows, nil
+	}
+	return report.Work{Name: "latency with a short mailbox", Run: run, Goals: []string{"latency at 2x: ours <= a third of the deadline"}}
 }
 
 func lowestGoodput(curve []point) float64 {

@@ -29,6 +29,11 @@ func (o outcome) refused() bool  { return errors.Is(o.err, transport.ErrOverload
 
 type outcomes []outcome
 
+// earlyRefusals returns the number of calls that were refused within half of their deadline, which shedding never does.
+func (all outcomes) earlyRefusals(deadline time.Duration) float64 {
+	return all.count(func(o outcome) bool { return o.refused() && o.ended-o.began < deadline/2 })
+}
+
 // offer starts calls as a Poisson process, and waits for all of them. The schedule depends only on the
 // seed, so a generator that is delayed catches up, and the delay counts as latency.
 func offer(seed uint64, call func() error, phases ...phase) (all outcomes) {

@@ -73,7 +73,7 @@ func counterKind(st stage) entity.Kind[int] {
 		*tx.State++
 		return *tx.State, r.use(ctx, req.Stall)
 	}
-	return entity.Kind[int]{Name: entityWork.Kind, Handlers: []entity.Handler[int]{entity.Handle(entityWork, work)}}
+	return entity.Kind[int]{Name: entityWork.Kind, MaxQueue: st.Mailbox, Handlers: []entity.Handler[int]{entity.Handle(entityWork, work)}}
 }
 
 func workerServer(st stage) serverInit {
@@ -87,7 +87,7 @@ func workerServer(st stage) serverInit {
 			}
 			return genserver.Async(ctx, from, work)
 		})
-		return nil
+		return st.setMailbox(s)
 	}
 }
 
@@ -113,8 +113,15 @@ func frontServer(st stage, workers int) serverInit {
 				return membership.CallPool[int](ctx, pool, keyCall(req))
 			})
 		})
+		return st.setMailbox(s)
+	}
+}
+
+func (st stage) setMailbox(s *genserver.Server) error {
+	if st.Mailbox == 0 {
 		return nil
 	}
+	return s.SetMailbox(genserver.Mailbox{Len: st.Mailbox, Policy: genserver.Reject})
 }
 
 // oursClient is a client of the service's cluster.

@@ -30,6 +30,7 @@ func Group() report.Group {
 		return []report.Work{
 			b.goodput("goodput of servers", b.plain(), b.bounded(), b.twoStages()),
 			b.goodput("goodput of an entity", b.hotEntity()),
+			b.shortMailbox(b.plain(), b.bounded(), b.twoStages(), b.hotEntity()),
 			b.recovery(), b.burst(), b.stall(), b.slowMember(), b.casts(),
 		}
 	}
