@@ -129,7 +129,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"ring: decode and first lookup, 1000 nodes: ours/bulk build <= 1.1x",
 		"ring.variants: Rendezvous, 10 nodes: alternative/ours >= 1.2x\n",
 		"ring.replicas: 3 replicas by Rendezvous, 1000 nodes: alternative/ours >= 1.2x\n",
-		"ring.variants: batch of 256, per key, 10,000 nodes: alternative/ours >= 2.8x\n",
+		"ring.variants: batch of 256, per key, 10,000 nodes: alternative/ours >= 2.8x if the ring exceeds the processor's cache, otherwise alternative/ours >= 1x\n",
 		"ring: Maglev, 100 nodes: none\n",
 		"ring.variants: 3 replicas in 3 zones, 100 nodes: ours/AppendOwners for the visited nodes <= 1.1x\n",
 		"ring.variants: 5 replicas in 3 zones, 100 nodes: ours/AppendOwners for the visited nodes <= 1.6x\n",
@@ -182,7 +182,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"membership: failure detection: process killed: slowest <= 250 ms, memberlist/ours >= 40x; unresponsive node: ours/memberlist <= 0.6x\n",
 		"membership.links: first calls to 8 members: median: ours <= 10 ms\n",
 		"membership: broadcasts: median: ours <= 50 ms; of 100 that reach all: ours = 100\n",
-		"membership: packet loss: false positives at 25 %: ours <= 0; payload: ours/memberlist <= 0.9x; broadcasts of 100 that reach all at 30 %: ours = 100\n",
+		"membership: packet loss: false positives at 25 %: ours <= 0; payload: ours/memberlist <= 0.85x; broadcasts of 100 that reach all at 30 %: ours = 100\n",
 		"membership: stalls: false positives: ours/memberlist <= 0.1x; at healthy nodes: ours <= 0\n",
 		"membership: partition: from the first connection until convergence: ours <= 2 s\n",
 	} {
