@@ -223,11 +223,10 @@ func (u unlucky) put(ctx context.Context, key, value string, seen vectorclock.Cl
 }
 
 // stall delays a write for some seconds. The program waits only for callTimeout, and a restore relies on that,
-// so a write that has stalled across one fails.
-func (l *ledger) stall(rng *rand.Rand) error {
-	before := l.restored.Load()
+// so the write fails if there has been one since it began. Its first replica may have died after replying.
+func (l *ledger) stall(rng *rand.Rand, restoredBefore int64) error {
 	elapse(time.Duration(rng.IntN(6000)) * time.Millisecond)
-	if l.restored.Load() != before {
+	if l.restored.Load() != restoredBefore {
 		return errQuorum
 	}
 	return nil
@@ -253,7 +252,8 @@ func (l *ledger) load(ctx context.Context, client int, rng *rand.Rand) {
 		case client < firstUnlucky:
 			c = ordinary{node}
 		case stalls:
-			c = unlucky{node, ring, rng, func() error { return l.stall(rng) }}
+			restored := l.restored.Load()
+			c = unlucky{node, ring, rng, func() error { return l.stall(rng, restored) }}
 		}
 
 		state, err := l.read(ctx, c, key)
