@@ -100,7 +100,11 @@ func ask(ctx context.Context, node *membership.Cluster, ids []string, need int, 
 		defer close(results)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		defer cancel()
+		deadline, _ := ctx.Deadline()
 		for _, r := range genserver.MultiCall[versions](ctx, node.Kernel(), genserver.Refs("kv", ids...), event, q) {
+			if time.Now().After(deadline) { // after a pause of the process, a reply can overtake the timer
+				r.Err = context.DeadlineExceeded
+			}
 			results <- r
 		}
 	}()

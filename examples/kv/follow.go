@@ -22,7 +22,8 @@ type change struct {
 	ring   *hashring.Snapshot
 	copied map[string]bool // the sources whose export has arrived
 	done   bool
-	warnAt time.Time
+	began  time.Time
+	warned time.Time
 }
 
 // follow compares the data with the ring at the start and after each change. It does not use
@@ -38,15 +39,15 @@ func (s *store) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		updated, ring := s.node.Updated(), s.node.Ring()
 		if c == nil || !c.ring.Equal(ring) {
-			c = &change{ring: ring, copied: make(map[string]bool), warnAt: time.Now().Add(warnInterval)}
+			c = &change{ring: ring, copied: make(map[string]bool), began: time.Now(), warned: time.Now()}
 		}
 
 		var retry <-chan time.Time
 		if err := s.advance(ctx, c); err != nil {
 			retry = time.After(retryInterval)
-			if time.Now().After(c.warnAt) {
+			if time.Since(c.warned) > warnInterval {
 				s.node.Logger().Warn("the ring has not settled", "err", err)
-				c.warnAt = time.Now().Add(warnInterval)
+				c.warned = time.Now()
 			}
 		}
 
@@ -74,6 +75,10 @@ func (s *store) advance(ctx context.Context, c *change) error {
 	}
 	if ids := unfilled(ctx, s.node, c.ring); len(ids) > 0 {
 		return fmt.Errorf("%v have not reported their fill", ids)
+	}
+	if time.Since(c.began) < callTimeout {
+		// If the old ring returned, a write that this node has acknowledged could still find its second replica.
+		return errors.New("writes by the old ring may be in flight")
 	}
 	if err := s.drop(c.ring); err != nil {
 		return err

@@ -26,6 +26,7 @@ func (l *ledger) step(number int) {
 	l.WaitAgree()
 	l.pause(3 * time.Second)
 
+	members, restores := membersOf(operator.Ring()), l.countOf("restores")
 	var endFault func()
 	if l.rng.IntN(2) == 0 {
 		endFault = l.fault(ids[1], subject)
@@ -38,6 +39,9 @@ func (l *ledger) step(number int) {
 		endFault = l.fault(ids[1], ids[2])
 	}
 	l.pause(8 * time.Second)
+	if l.countOf("restores") == restores {
+		l.checkCopies(slices.Concat(members, membersOf(operator.Ring())), quorum)
+	}
 	endFault()
 	finish()
 	l.reconnect()
@@ -74,7 +78,6 @@ func (l *ledger) change(number int, subject string, size int) (finish func()) {
 		l.ok(operator.Update(ctx, membership.Node{ID: subject, Zone: fmt.Sprint(l.rng.IntN(4))}))
 	case "restore":
 		l.count("restores")
-		l.restored.Add(1)
 		l.kill(subject)
 		l.backups[subject]()
 		delete(l.backups, subject)

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,8 +85,6 @@ type ledger struct {
 	did     []string
 	backups map[string]func()
 
-	restored atomic.Int64 // the number of restores
-
 	mu      sync.Mutex
 	entries []*membership.Cluster // where clients connect, including nodes that are out
 	acked   [ledgerKeys]tally
@@ -126,9 +123,11 @@ func playLedger(t *testing.T, seed uint64, steps int) map[string]int {
 
 	l.WaitAgree()
 	elapse(2 * callTimeout)
-	l.checkDisks(quorum)
+	ring := l.Node("n1").Ring()
+	l.checkDropped(ring)
+	l.checkCopies(membersOf(ring), quorum)
 	elapse(repairInterval)
-	l.checkDisks(copies)
+	l.checkCopies(membersOf(ring), copies)
 	if l.counts["writes"] < 10*steps {
 		t.Errorf("only %d writes have succeeded", l.counts["writes"])
 	}
@@ -141,18 +140,23 @@ func (l *ledger) count(name string) {
 	l.counts[name]++
 }
 
-// checkDisks checks that each acknowledged write is on at least some of its replicas, and that no other
-// member has the key.
-func (l *ledger) checkDisks(least int) {
-	ring := l.Node("n1").Ring()
-	for i, want := range l.acked {
-		key := fmt.Sprint(i)
+func (l *ledger) countOf(name string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.counts[name]
+}
+
+// checkCopies checks that each acknowledged write is on at least some of the given nodes, running or not.
+func (l *ledger) checkCopies(ids []string, least int) {
+	synctest.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	for key, want := range l.acked {
 		var holders [clients]int
-		for _, id := range membersOf(ring) {
-			state, has := l.stored(id, key)
-			if has && !slices.Contains(ring.AppendZoneOwners(nil, key, copies), id) {
-				l.Errorf("violation: %s has not dropped key %s", id, key)
-			}
+		for _, id := range ids {
+			state, _ := l.stored(id, fmt.Sprint(key))
 			for client, n := range tallyOf(state) {
 				if n >= want[client] {
 					holders[client]++
@@ -160,7 +164,19 @@ func (l *ledger) checkDisks(least int) {
 			}
 		}
 		if got := slices.Min(holders[:]); got < least {
-			l.Errorf("violation: a write of key %s is on %d nodes, want at least %d", key, got, least)
+			l.Errorf("violation: a write of key %d is on %d nodes, want at least %d", key, got, least)
+		}
+	}
+}
+
+// checkDropped checks that each key is only on its replicas.
+func (l *ledger) checkDropped(ring *hashring.Snapshot) {
+	for i := range ledgerKeys {
+		key := fmt.Sprint(i)
+		for _, id := range membersOf(ring) {
+			if _, has := l.stored(id, key); has && !slices.Contains(ring.AppendZoneOwners(nil, key, copies), id) {
+				l.Errorf("violation: %s has not dropped key %s", id, key)
+			}
 		}
 	}
 }
@@ -222,14 +238,18 @@ func (u unlucky) put(ctx context.Context, key, value string, seen vectorclock.Cl
 	return err
 }
 
-// stall delays a write for some seconds. The program waits only for callTimeout, and a restore relies on that,
-// so the write fails if there has been one since it began. Its first replica may have died after replying.
-func (l *ledger) stall(rng *rand.Rand, restoredBefore int64) error {
-	elapse(time.Duration(rng.IntN(6000)) * time.Millisecond)
-	if l.restored.Load() != restoredBefore {
-		return errQuorum
+// stall returns the function that delays a write which begins now, for some seconds. That exceeds callTimeout,
+// on which the program relies if a replica loses the write: by a restore, or by a drop before its ring
+// returns. A write that spans one of those therefore fails.
+func (l *ledger) stall(rng *rand.Rand) func() error {
+	changes, restores := l.countOf("changes"), l.countOf("restores")
+	return func() error {
+		elapse(time.Duration(rng.IntN(6000)) * time.Millisecond)
+		if l.countOf("restores") > restores || l.countOf("changes") > changes+1 {
+			return errQuorum
+		}
+		return nil
 	}
-	return nil
 }
 
 // load runs one client until ctx ends.
@@ -252,8 +272,7 @@ func (l *ledger) load(ctx context.Context, client int, rng *rand.Rand) {
 		case client < firstUnlucky:
 			c = ordinary{node}
 		case stalls:
-			restored := l.restored.Load()
-			c = unlucky{node, ring, rng, func() error { return l.stall(rng, restored) }}
+			c = unlucky{node, ring, rng, l.stall(rng)}
 		}
 
 		state, err := l.read(ctx, c, key)

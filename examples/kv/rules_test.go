@@ -15,7 +15,7 @@ import (
 // rule at a time, and expects a violation. Details that need an exact timing have a test of their own.
 func TestEveryRuleIsNeeded(t *testing.T) {
 	if !testenv.Long() {
-		t.Skip("builds and tests the store ten times; run with -long")
+		t.Skip("builds and tests the store many times; run with -long")
 	}
 	for _, tt := range []struct{ name, test, file, old, new string }{
 		{"no fence", "TestLedger", "fence.go", "if senderRing != s.dated || senderRing != nameOf(s.node.Ring()) {", "if false {"},
@@ -26,6 +26,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"no drop", "TestLedger", "follow.go", "if s.holds(ring, key) {", "if true {"},
 		{"a drop before the reports", "TestLedger", "follow.go", "ids := unfilled(ctx, s.node, c.ring); len(ids) > 0", "ids := \"\"; false"},
 		{"writes before the fill", "TestNewReplica", "store.go", "if !s.holds(s.progress.Filled, q.Key) {", "if event == \"get\" && !s.holds(s.progress.Filled, q.Key) {"},
+		{"a drop while writes are in flight", "TestDropWaits", "follow.go", "time.Since(c.began) < callTimeout", "false"},
 		{"no stored clock", "TestCrashDoesNot", "fence.go", "!now.Clock.Descends(&last.Clock)", "false"},
 		{"a lasting actor name", "TestRestoreReuses", "store.go", "rand.Text()[:16]", "s.node.ID() + rand.Text()[:0]"},
 	} {

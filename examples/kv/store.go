@@ -18,7 +18,7 @@ import (
 const (
 	copies      = 3           // replicas of each key
 	quorum      = 2           // replicas needed for a read or a write, so that any two quorums overlap
-	callTimeout = time.Second // for the reply of one replica
+	callTimeout = time.Second // for the replies of a quorum; a drop and a restore wait that long
 	maxSize     = 1 << 20     // bytes of one key's values; merged ones must still fit in a message
 )
 

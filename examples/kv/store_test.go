@@ -2,11 +2,14 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 // lacksN1 selects a key that the removal of n4 from a ring of four moves to n1.
@@ -60,6 +63,29 @@ func TestCrashDoesNotLiftTheFence(t *testing.T) {
 
 		c.Heal()
 		c.settle("n1")
+	})
+}
+
+// A ring that returns has its old name again. A write that one replica acknowledged before the ring changed can
+// then still find its second replica, until it times out.
+func TestDropWaitsForWritesInFlight(t *testing.T) {
+	bubble(t, 4, func(c *cluster) {
+		n1, next := c.Node("n1"), c.Node("n1").Ring().Ring()
+		c.ok(next.SetWeight("n4", 100))
+		key := "k"
+		for i := 0; lacksN1(n1.Owners(key, copies)) || !lacksN1(next.AppendZoneOwners(nil, key, copies)); i++ {
+			key = fmt.Sprint("k", i)
+		}
+		c.ok(c.add("n1", key, "milk"))
+
+		c.ok(n1.Update(c.Context(), membership.Node{ID: "n4", Weight: 100}))
+		elapse(callTimeout - time.Millisecond)
+		if _, has := c.stored("n1", key); !has {
+			t.Error("violation: n1 has dropped the key before its writes have timed out")
+		}
+		c.settle("n1")
+		elapse(callTimeout)
+		c.wantStored("n1", key)
 	})
 }
 

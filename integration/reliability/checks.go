@@ -53,7 +53,7 @@ var checks = []check{
 		shown:   "{overloads} schedules"},
 	{name: "replicated-store",
 		what:    "The store of examples/kv loses no acknowledged write and returns no stale read through joins, leaves, removals, changes of weights and zones, restores, kills, pauses and partitions",
-		command: long + "-run TestLedger ./examples/kv -first-schedule 1799600000 -schedules 200",
+		command: long + "-run TestLedger ./examples/kv -first-schedule 1799700000 -schedules 200",
 		shown:   "{schedules} schedules, {changes} changes, {faults} faults, {writes} acknowledged writes, {reads} reads"},
 	{name: "churn",
 		what:    "In simulated clusters that replace nodes and forget their IDs, no forgotten node returns from an old disk or message, and no tombstone outlives its limit",
