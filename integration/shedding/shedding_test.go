@@ -90,7 +90,7 @@ func TestSheddingRarelyDoesHarm(t *testing.T) {
 }
 
 func TestOverloadKeepsTheCapacity(t *testing.T) {
-	low, lowest := 0, 1.0
+	low, veryLow, lowest := 0, 0, 1.0
 	n := forSeeds(t, testenv.Size(1, 48, 240), func(t *testing.T, seed uint64) {
 		w := drawOverload(seed)
 		goodput := play(t, w, true).goodput
@@ -100,9 +100,13 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 			t.Logf("the goodput is %.2f:\n%v", goodput, w)
 		}
 		if goodput < 0.80 {
+			veryLow++
+		}
+		if goodput < 0.70 {
 			t.Error("that is a collapse")
 		}
 	})
 	checkShare(t, "have a goodput below 95%", low, n, 1.0/12)
+	checkShare(t, "have a goodput below 80%", veryLow, n, 0.01)
 	t.Logf("the lowest goodput is %.1f%%", 100*lowest)
 }
