@@ -98,7 +98,13 @@ func appendBody(k Kernel, dst []byte, event string, value any, oneWay bool) ([]b
 	}
 	b, err := appendValue(k, append(b, event...), value, oneWay)
 	if err != nil {
-		return dst, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
+		return dst, unencodableRequest(err)
 	}
 	return b, nil
+}
+
+// unencodableRequest returns the error of a sender that cannot encode its request. It matches
+// [transport.ErrBadRequest], whose own text describes the receiver's side.
+func unencodableRequest(err error) error {
+	return fmt.Errorf("request could not be encoded: %.0w%w", transport.ErrBadRequest, err)
 }

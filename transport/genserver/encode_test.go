@@ -193,3 +193,17 @@ func TestValueThatDoesNotDecodeIntoItsOwnType(t *testing.T) {
 		want(p.t, genserver.Abcast(context.Background(), p.here, []string{p.ref("s")}, "same", v), transport.ErrBadRequest)
 	})
 }
+
+func TestSenderReportsThatItCouldNotEncode(t *testing.T) {
+	everywhere(t, func(p *place) {
+		if p.here == p.there && !p.here.EncodeLocal() {
+			return
+		}
+		p.start("echo", serveEcho)
+		_, err := call[int](p, "echo", "echo", make(chan int))
+		want(p.t, err, transport.ErrBadRequest)
+		if text := err.Error(); !strings.Contains(text, "request could not be encoded") || strings.Contains(text, "decoded") {
+			p.t.Errorf("the error is %q", text)
+		}
+	})
+}
