@@ -72,6 +72,10 @@ var queuedWork = []serverWork{
 		casts(1, "async", forever)(x)
 		x.first.Every(401*ms, "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
 	}},
+	{"cast's endless Async, late slow tick", func(x *subject) {
+		casts(1, "async", forever)(x)
+		x.first.SendAfter(2803*ms, "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
+	}},
 	{"Async that reports", func(x *subject) {
 		x.count(x.cast(background, "async", func(ctx context.Context) {
 			sleep(ctx, 1009*ms)

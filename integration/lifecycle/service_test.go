@@ -92,6 +92,11 @@ var streamPrograms = []program{
 	{"subscription+traced-2x", all(subscription, stream(traced, 51*ms, cast("front", 103*ms)))},
 	{"subscription+init-2x", all(subscription, stream(keepsInit, 51*ms, cast("front", 103*ms)))},
 	{"subscription+kept-2x", all(subscription, stream(keepsCast, 51*ms, cast("front", 103*ms)))},
+	{"subscription+timer-2x", all(subscription, stream(timersFunction, 51*ms, cast("front", 103*ms)))},
+	{"subscription+pipeline-2x", all(subscription, stream(local, 51*ms, cast("front", 0), cast("store", 103*ms)))},
+	{"subscription+reports-2x", all(
+		subscription, bound("front", 2), stream(local, 251*ms, asyncCast("front", 1009*ms), cast("front", 0)),
+	)},
 	{"subscription+remote", all(subscription, stream(remote, 199*ms, cast("front", 101*ms)))},
 	{"subscription+asenders", all(subscription, stream(local, 499*ms, asyncCast("front", 2*sec), call("store", 11*ms)))},
 	{"subscription+bounded-2x", all(subscription, bound("front", 2), stream(local, 251*ms, asyncCast("front", 1009*ms)))},
@@ -110,6 +115,11 @@ var mixedPrograms = []program{
 	{"saves+other-crashes", all(saves, uncounted(once(cast("other", 1013*ms).crashing())))},
 	{"saves+store-crashes", all(saves, uncounted(once(asyncCast("store", 1013*ms).crashing())))},
 	{"casts-3s+crash", all(jobs(10, cast("front", 101*ms)), uncounted(once(cast("front", 0).crashing())), jobs(20, cast("front", 101*ms)))},
+	{"acast>own-backlog", all(
+		jobs(1, asyncCast("front", 211*ms).fan(150), cast("front", 101*ms)), jobs(1, asyncCast("other", 1511*ms)),
+	)},
+	{"acast-8s+batches", all(jobs(1, asyncCast("other", 8*sec)), batches("store"))},
+	{"onstop>casts", flush("front", 480, cast("other", 10*ms))},
 	{"acast-8s+onstop-3s", all(jobs(10, asyncCast("front", 8*sec)), onStop(3*sec))},
 	{"casts-25s+onstop-1s", all(jobs(50, cast("front", 503*ms)), onStop(sec))},
 	{"bare-backlog+acast-8s", func(w *world) {

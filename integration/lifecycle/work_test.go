@@ -152,6 +152,35 @@ func age(d time.Duration) work { return func(*world) { elapse(d) } }
 // onStop sets the time that each OnStop function takes.
 func onStop(d time.Duration) work { return func(w *world) { w.cleanup.Store(int64(d)) } }
 
+// flush makes an OnStop function of a server send n jobs, with context.Background.
+func flush(server string, n int, steps ...step) work {
+	return func(w *world) {
+		w.accepted[ofJobs].Add(int64(n))
+		w.b.server(server).OnStop(func(error) {
+			for range n {
+				elapse(ms / 10)
+				_ = w.send(context.Background(), w.b, job{Steps: steps}) // the job is lost if this fails
+			}
+		})
+	}
+}
+
+// batches casts 200 quick jobs in each of three seconds, during the operation. One handler is slow.
+func batches(server string) work {
+	return func(w *world) {
+		w.accepted[ofJobs].Add(600)
+		go func() {
+			for n := 0; n < 600 && (n%200 != 0 || sleep(w.ctx, 1009*ms)); n++ {
+				s := cast(server, ms)
+				if n == 5 {
+					s.Time = 1511 * ms
+				}
+				_ = w.send(w.ctx, w.b, once(s)) // the job is lost if this fails
+			}
+		}()
+	}
+}
+
 // bound calls SetMaxAsync.
 func bound(server string, n int) work { return func(w *world) { w.b.server(server).SetMaxAsync(n) } }
 
@@ -200,6 +229,12 @@ var (
 	keepsInit = from(func(w *world) context.Context {
 		ctx, _ := w.b.contexts.Load("other")
 		return ctx.(context.Context)
+	})
+
+	timersFunction = from(func(w *world) context.Context {
+		kept := make(chan context.Context, 1)
+		w.b.server("other").SendAfter(0, "async context", kept)
+		return <-kept
 	})
 
 	keepsCast = from(func(w *world) context.Context {

@@ -182,6 +182,12 @@ func (w *world) serve(p *process) initFunc {
 			kept <- ctx
 			return true, nil
 		})
+		genserver.Handle(s, "async context", func(ctx context.Context, from genserver.From, kept chan context.Context) (bool, error) {
+			return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+				kept <- ctx
+				return sleep(ctx, forever), nil
+			})
+		})
 		return nil
 	}
 }

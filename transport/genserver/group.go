@@ -123,7 +123,7 @@ type Group struct {
 //
 // A restart does not wait for a call that it holds back. If a handler, Init or OnStop function that it
 // waits for calls a server that cannot start before then, the call fails within milliseconds with
-// [transport.ErrCallCycle], and does not run. Indirect calls are detected if each handler passes on its context.
+// [transport.ErrCallCycle], and does not run. Each handler must pass on its own context for that.
 //
 // Stopping the supervisor stops its children. It first finishes the restarts in flight, with
 // one attempt each, so that those children handle their queued messages too. A restart that

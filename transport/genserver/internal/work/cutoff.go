@@ -31,10 +31,13 @@ func (c Cutoff) At(hasOnStop bool) time.Time {
 	return c.withoutCleanup
 }
 
-// Fits reports whether a timer's message, whose handler takes d, may begin now. One that overruns the stop would
-// turn its result into an error, although no sender relies on it. Only the time that was not kept is at risk.
+// Fits reports whether a timer's message, whose handler takes d, may begin now. A d of 0 is unknown. One that overruns
+// the stop would turn its result into an error, although no sender relies on it. Only the last fifth is at risk.
 func (c Cutoff) Fits(now time.Time, d time.Duration) bool {
-	return c.withCleanup.IsZero() || now.Before(c.withCleanup) || !now.Add(d).After(c.withoutCleanup)
+	if c.withCleanup.IsZero() || now.Before(c.withCleanup) {
+		return true
+	}
+	return d > 0 && !now.Add(d).After(c.withoutCleanup)
 }
 
 // ForChild returns the cutoff that a supervisor passes on. It always keeps time, because the other children have yet

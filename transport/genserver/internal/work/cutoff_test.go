@@ -46,6 +46,7 @@ func TestCutoffAdmitsTheTicksThatFit(t *testing.T) {
 		{"no deadline", work.Cutoff{}, 99, time.Hour, true},
 		{"before the last fifth", stop, 39, time.Hour, true},
 		{"a short handler in the last fifth", stop, 45, 4 * second, true},
+		{"an unknown handler in the last fifth", stop, 45, 0, false},
 		{"a long handler in the last fifth", stop, 45, 5 * second, false},
 	}
 	for _, tt := range tests {

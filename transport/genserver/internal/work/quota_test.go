@@ -25,7 +25,7 @@ func TestQuota(t *testing.T) {
 		{"but at most the limit", 4 * second, time.Hour, 100 * ms, 100 * ms, 94, true},
 	}
 	for _, tt := range tests {
-		q := work.Quota{Begins: at(0).Add(tt.begins), Stop: tt.stop, Limit: 10 * second}
+		q := work.Quota{StopAt: at(0).Add(tt.begins), StopTime: tt.stop, MaxQueue: 10 * second}
 		admitted, taken, longest := 0, 0, 0
 		free := at(0) // when the running handler returns
 
@@ -35,10 +35,13 @@ func TestQuota(t *testing.T) {
 				taken++
 				free = free.Add(tt.handler)
 			}
-			if !q.Admit(now, uint64(taken), admitted-taken) {
+			queue := work.Queue{Taken: uint64(taken), Waiting: admitted - taken}
+			q.Observe(now, queue)
+			if q.IsFull(now, queue) {
 				continue
 			}
 
+			q.Add(queue)
 			admitted++
 			if !free.After(now) { // the server is idle
 				taken++
@@ -55,19 +58,22 @@ func TestQuota(t *testing.T) {
 		}
 
 		queued := time.Duration(admitted-taken) * tt.handler
-		if got := q.Exceeded(at(30), uint64(taken)); tt.refuses && got != (queued > tt.stop) {
-			t.Errorf("%s: Exceeded = %t with a queue of %v", tt.name, got, queued)
+		if got := q.DelaysStop(); tt.refuses && got != (queued > tt.stop) {
+			t.Errorf("%s: DelaysStop = %t with a queue of %v", tt.name, got, queued)
 		}
-		if q.Exceeded(at(60), uint64(admitted)) {
-			t.Errorf("%s: an empty queue exceeds the quota", tt.name)
+		if q.Observe(at(60), work.Queue{Taken: uint64(admitted)}) {
+			t.Errorf("%s: a cast is pending in an empty queue", tt.name)
 		}
 	}
 }
 
 func TestQuotaWaitsBrieflyForAnUnknownPace(t *testing.T) {
-	q := work.Quota{Stop: 8 * second, Limit: 10 * second}
-	q.Admit(at(0), 1, 0)
-	if !q.Exceeded(at(1), 1) || q.Exceeded(at(2), 1) {
-		t.Error("behind one running handler, the quota must be exceeded for a quarter of the stop's time")
+	q := work.Quota{StopTime: 8 * second, MaxQueue: 10 * second}
+	q.Observe(at(0), work.Queue{Taken: 1})
+	q.Add(work.Queue{Taken: 1})
+	for now, want := range []bool{true, true, false} {
+		if pending := q.Observe(at(now), work.Queue{Taken: 1, Waiting: 1}); !pending || q.DelaysStop() != want {
+			t.Errorf("after %d s behind one handler, pending is %t, and DelaysStop %t", now, pending, q.DelaysStop())
+		}
 	}
 }
