@@ -60,6 +60,7 @@ func (s *schedule) checkOverload() {
 	u.hire(staff)
 	u.hire(staff)
 	elapse(3 * time.Second)
+	u.awaitFailoverDelay()
 	busy := u.answering(staff)
 	u.wantCalmPage("before")
 	closePage := u.openPage()
@@ -92,6 +93,15 @@ func (s *schedule) checkOverload() {
 func (u *surge) hire(s *staff) {
 	p := s.hire()
 	u.ok("register", p.node.Load().Pool(busyServer).Register(u.Context()))
+}
+
+// awaitFailoverDelay waits as the first hosts of a kind in memory do, if an earlier step has left a member down. That
+// member may have hosted the kind.
+func (u *surge) awaitFailoverDelay() {
+	isDown := func(m membership.Member) bool { return m.Status == membership.StatusDown }
+	if u.target == entityInMemory && slices.ContainsFunc(u.sender.Members(), isDown) {
+		elapse(15 * time.Second)
+	}
 }
 
 // answering returns the process that answers one call. For an entity, that is its host.
