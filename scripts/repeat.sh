@@ -12,7 +12,7 @@
 #
 # QUICK is in seconds, and is 0.2 by default. Odd passes run two packages at once. Even passes run six, which
 # starves them of CPU as a busy machine does. The output of each failure stays in the directory OUT, which is
-# a new temporary one by default.
+# a new temporary one by default. The last lines give the counts as JSON, for RELIABILITY.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -70,6 +70,7 @@ repeat() {
 		echo "$group: pass $pass of $count has ended"
 	done
 	summary+=$'\n'"$group: $failed of $count passes failed"
+	counts+=$'\n'"{\"passes of $group\":$count,\"violations\":$failed}"
 	[ $failed = 0 ] || code=1
 }
 
@@ -87,7 +88,7 @@ quick_tests() {
 	echo "^($(paste -s -d '|' - <<<"$names"))\$"
 }
 
-summary='' code=0
+summary='' counts='' code=0
 for group; do
 	case $group in
 	all)
@@ -112,5 +113,5 @@ for group; do
 		;;
 	esac
 done
-echo "$summary"
+echo "$summary$counts"
 exit $code
