@@ -71,9 +71,9 @@ func TestLargeCountsCostNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFiles(t, map[string]string{"old.txt": "a\nb\nc\n", "new.txt": "a\nb\n", "trace.csv": "key,n\nhot,1000000000\ncold,7\n"})
 	for command, want := range map[string]string{
-		"replay --trace trace.csv --topology old.txt --json":                   `"keys": 1000000007`,
-		"replay --trace trace.csv --topology old.txt --json --bounded 1.25":    `"keys": 1000000007`,
-		"plan --from old.txt --to new.txt --keys trace.csv --json":             "1000000007",
+		"replay --trace trace.csv --topology old.txt --json":                `"keys": 1000000007`,
+		"replay --trace trace.csv --topology old.txt --json --bounded 1.25": `"keys": 1000000007`,
+		"plan --from old.txt --to new.txt --keys trace.csv --json":          "1000000007",
 		"run --algo ring,bounded --nodes 3 --only balance --keys trace.csv": "skipped bounded with 3 nodes: it places each request in turn",
 	} {
 		if stdout, stderr := expect(t, 0, command+" --format csv:key --count-field n"); !strings.Contains(stdout+stderr, want) {
