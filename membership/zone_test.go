@@ -2,6 +2,7 @@ package membership_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -228,6 +229,78 @@ func TestDeclaredZoneUndoesNoChangeOfAnOperator(t *testing.T) {
 			w.Errorf("n2 has the weight %d, want 7", got)
 		}
 	})
+}
+
+// The declaration loses to a concurrent update, and is repeated. Neither step invalidates a plan.
+func TestRepeatedDeclarationInvalidatesNoPlan(t *testing.T) {
+	const latency = 100 * time.Millisecond
+	for delay := latency / 2; delay < 4*latency; delay += latency {
+		bubble(t, clustertest.Config{Node: withZones}, 1, func(w *world) {
+			n1, n2 := w.Node("n1"), w.Add("n2")
+			slow := transporttest.Faults{DelayMin: latency, DelayMax: latency}
+			w.Network().Set("n1", "n2", slow)
+			w.Network().Set("n2", "n1", slow)
+			w.ok("link", link(w.Context(), n1, n2))
+			w.ok("insert", n1.Insert(w.Context(), membership.Node{ID: "n2", Addr: n2.Addr()}))
+			elapse(delay)
+			w.ok("update", n1.Update(w.Context(), membership.Node{ID: "n2", Weight: 7}))
+
+			p, err := n1.Plan(membership.Changes{Remove: []string{"n2"}})
+			w.ok("plan", err)
+			w.wantZone("n2", zoneOf("n2"))
+			w.ok("commit", p.Commit(w.Context()))
+		})
+	}
+}
+
+// A script that plans its next change right after an insertion must not fail because of the declaration.
+func TestDeclaredZoneInvalidatesNoPlan(t *testing.T) {
+	remove := membership.Changes{Remove: []string{"n2"}}
+	for _, tt := range []struct {
+		name      string
+		meanwhile []membership.Node // the updates between the plan and the declarations
+		want      error
+	}{
+		{"only declarations", nil, nil},
+		{"an operator's zone", []membership.Node{{ID: "n3", Zone: "cellar"}}, membership.ErrChanged},
+		{"an operator's weight", []membership.Node{{ID: "n3", Weight: 7}}, membership.ErrChanged},
+		{"a new member", []membership.Node{{ID: "n5", Addr: "n5:7022"}}, membership.ErrChanged},
+	} {
+		for _, remote := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/remote=%t", tt.name, remote), func(t *testing.T) {
+				bubble(t, clustertest.Config{Node: withZones}, 2, func(w *world) {
+					ctx, n1 := w.Context(), w.Node("n1")
+					w.ok("insert", n1.Insert(ctx, membership.Node{ID: "n3", Addr: "n3:7022"}, membership.Node{ID: "n4", Addr: "n4:7022"}))
+					state := n1.State()
+					plan, err := n1.Plan(remove)
+					w.ok("plan", err)
+
+					if tt.meanwhile != nil {
+						w.ok("update", n1.Update(ctx, tt.meanwhile...))
+					}
+					for _, id := range []string{"n3", "n4"} {
+						w.Add(id)
+						elapse(time.Minute)
+					}
+					if m, _ := n1.Member("n4"); m.Zone != zoneOf("n4") {
+						t.Fatalf("n4 is in the zone %q, want %q", m.Zone, zoneOf("n4"))
+					}
+
+					if remote {
+						err = membership.Operator{Kernel: w.Node("n3").Kernel(), Node: "n1"}.Commit(ctx, remove, state)
+					} else {
+						err = plan.Commit(ctx)
+					}
+					if !errors.Is(err, tt.want) || n1.Ring().Has("n2") != (tt.want != nil) {
+						t.Errorf("got %v and the ring %v, want %v", err, n1.Ring(), tt.want)
+					}
+					if err := plan.Commit(ctx); !errors.Is(err, membership.ErrChanged) {
+						t.Errorf("a second commit returns %v, want ErrChanged", err)
+					}
+				})
+			})
+		}
+	}
 }
 
 // A release that ignored the zone of an inserted node has left such members behind.
