@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -61,6 +62,9 @@ func TestCommandsSetZones(t *testing.T) {
 		script(t, a, cli.ExitUsage, "update z", "missing required argument")
 		script(t, a, cli.ExitUsage, "insert q --zone one", "missing required argument")
 		script(t, a, cli.ExitUsage, "update z heavy --zone one", "invalid weight")
+		for _, change := range []string{"insert q 127.0.0.1:6", "minsert q 127.0.0.1:6", "update z", "plan insert q 127.0.0.1:6", "plan update z"} {
+			wantSays(t, cli.ExitUsage, slices.Concat(to(a), strings.Fields(change), []string{"--zone", "a\xffb"}), "invalid zone")
+		}
 		script(t, a, cli.ExitNotFound, "plan update nobody --zone one", "no member")
 	})
 }
@@ -111,9 +115,28 @@ func TestPlanAndCommitShowReplicas(t *testing.T) {
 			t.Errorf("the removal of one node causes a warning:\n%s", stdout)
 		}
 
-		for _, copies := range []int{0, 1} {
+		for _, copies := range []int{0, 1, 17} {
 			if stdout, _, _ := command(t, "plan remove y\nplan remove y -o json", to(zonedRing(t, copies, "x y")[0])...); strings.Contains(stdout, "replicas") {
 				t.Errorf("with the replication factor %d, plan prints\n%s", copies, stdout)
+			}
+		}
+	})
+}
+
+// The table on stderr is only a note, as when stderr is a log file on a full disk.
+func TestCommitNeedsNoStderr(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		a := zonedRing(t, 2, "a b c")[0]
+		testenv.NewHome(t).Use(t)
+		closed, stderr := io.Pipe()
+		closed.Close()
+		for _, line := range []string{"plan remove c", "commit --yes"} {
+			e := &app.Env{
+				Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: stderr, Now: time.Now, Args: append(to(a), strings.Fields(line)...),
+				Network: loopback, Getenv: func(string) string { return "" },
+			}
+			if code := execute(t.Context(), e); code != cli.ExitOK {
+				t.Errorf("%s exits %d", line, code)
 			}
 		}
 	})

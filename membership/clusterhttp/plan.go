@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
@@ -18,6 +19,13 @@ const (
 	weightMax  = 4096
 )
 
+// zoneMax is the length of the longest zone that a cluster accepts, in bytes.
+const zoneMax = 255
+
+// copiesMax is the largest replication factor for which a plan counts replicas. A program that keeps
+// every key on every node may record any factor, and the cost grows with its square.
+const copiesMax = 16
+
 // A move is the reply to /api/v1/plan: the fraction of all keys that would change owner.
 type move struct {
 	Moved float64 `json:"moved"`
@@ -25,7 +33,7 @@ type move struct {
 
 	Pools map[string]float64 `json:"pools,omitempty"` // the same fraction for each pool that has a changed member
 
-	Replicas    *replicaChange `json:"replicas,omitempty"`     // nil unless the ring records several replicas
+	Replicas    *replicaChange `json:"replicas,omitempty"`     // nil unless the replication factor is 2 to copiesMax
 	WithoutZone []string       `json:"without_zone,omitempty"` // the inserted nodes, if only other members have zones
 }
 
@@ -72,7 +80,7 @@ func (h *Handler) plan(w http.ResponseWriter, r *http.Request) {
 	if changes.zone == "" && hasZones(ring) {
 		m.WithoutZone = changes.insert
 	}
-	if copies := h.cluster.Settings().Layout.Copies; copies > 1 {
+	if copies := h.cluster.Settings().Layout.Copies; copies > 1 && copies <= copiesMax {
 		if m.Replicas, err = planReplicas(delta, copies); err != nil {
 			refuse(w, err)
 			return
@@ -154,6 +162,9 @@ func planned(q url.Values) (x changes, err error) {
 	x = changes{insert: q["insert"], update: q["update"], remove: q["remove"], zone: q.Get("zone")}
 	if x.weight, err = number(q, "weight", 0, weightMax); err != nil {
 		return x, err
+	}
+	if len(x.zone) > zoneMax || !utf8.ValidString(x.zone) {
+		return x, fmt.Errorf("invalid zone %.32q, want at most %d bytes of UTF-8", x.zone, zoneMax)
 	}
 	if x.weight == 0 && x.zone == "" {
 		x.weight = membership.DefaultWeight

@@ -3,7 +3,9 @@ package clusterhttp_test
 import (
 	"maps"
 	"math"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -69,5 +71,21 @@ func TestPlansCountReplicas(t *testing.T) {
 	}
 	if p := decode[plan](t, url+"/api/v1/plan?update=d&zone=west"); p.Moved != 0 || p.Replicas.Changed == 0 {
 		t.Errorf("a change of zone moves %v of the keys, and the replicas of %v", p.Moved, p.Replicas.Changed)
+	}
+
+	for _, zone := range []string{"%ff", strings.Repeat("z", 256)} {
+		if code, body, _ := get(t, url+"/api/v1/plan?update=d&zone="+zone); code != http.StatusBadRequest || !strings.Contains(body, "255 bytes") {
+			t.Errorf("a zone that the cluster rejects: got %d %s", code, body)
+		}
+	}
+
+	// A program that keeps every key on every node may record any factor. Counting would take minutes in a large ring.
+	for copies, counted := range map[int]bool{16: true, 17: false} {
+		if err := a.Configure(t.Context(), membership.Settings{Layout: membership.Layout{Copies: copies}}); err != nil {
+			t.Fatal(err)
+		}
+		if p := decode[plan](t, url+"/api/v1/plan?remove=d"); (p.Replicas != nil) != counted || p.Moved == 0 {
+			t.Errorf("with the replication factor %d, got %+v", copies, p)
+		}
 	}
 }

@@ -42,9 +42,7 @@ ring has changed since the plan was made. It first repeats the plan's effect on 
 			if err != nil {
 				return err
 			}
-			if err := writeReplicas(e.Stderr, p); err != nil {
-				return err
-			}
+			_ = writeReplicas(e.Stderr, p) // like any note, it must not fail the command
 			question := fmt.Sprintf("%s, which moves %s of all keys", p.deeds(), cli.Percent(p.Moved))
 			if err := e.Confirm(cmd.Context(), *yes, question); err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -151,8 +152,22 @@ func newVerb(e *app.Env, v verb) *cobra.Command {
 // zoneFlag defines --zone. It ignores CLUSTERLUCK_ZONE and the config file, which hold the zone
 // of the node that serve runs on this machine.
 func (r *request) zoneFlag(flags *pflag.FlagSet) {
-	flags.StringVar(&r.zone, "zone", "", "failure domain of the nodes, such as a rack (default a member's current zone, or a new node's own)")
+	flags.Var((*zoneValue)(&r.zone), "zone", "failure domain of the nodes, such as a rack (default a member's current zone, or a new node's own)")
 	settings.Own(flags, "zone")
+}
+
+// A zoneValue is the value of --zone. The node checks its length, but only UTF-8 can be sent there.
+type zoneValue string
+
+func (z *zoneValue) String() string { return string(*z) }
+func (z *zoneValue) Type() string   { return "string" }
+
+func (z *zoneValue) Set(s string) error {
+	if !utf8.ValidString(s) {
+		return errors.New("invalid zone, want UTF-8")
+	}
+	*z = zoneValue(s)
+	return nil
 }
 
 // writeReply prints the node's reply to a verb, and returns the error that determines the exit
