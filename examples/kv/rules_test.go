@@ -27,6 +27,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"a drop before the reports", "TestLedger", "follow.go", "ids := unfilled(ctx, s.node, c.ring); len(ids) > 0", "ids := \"\"; false"},
 		{"writes before the fill", "TestNewReplica", "store.go", "if !s.holds(s.progress.Filled, q.Key) {", "if event == \"get\" && !s.holds(s.progress.Filled, q.Key) {"},
 		{"a drop while writes are in flight", "TestDropWaits", "follow.go", "time.Since(c.began) < callTimeout", "false"},
+		{"a restore while writes are in flight", "TestRestoreWaits", "follow.go", "s.filled() == nil && !sleep(ctx, callTimeout)", "false"},
 		{"no stored clock", "TestCrashDoesNot", "fence.go", "!now.Clock.Descends(&last.Clock)", "false"},
 		{"a lasting actor name", "TestRestoreReuses", "store.go", "rand.Text()[:16]", "s.node.ID() + rand.Text()[:0]"},
 	} {

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // lacksN1 selects a key that the removal of n4 from a ring of four moves to n1.
@@ -86,6 +88,32 @@ func TestDropWaitsForWritesInFlight(t *testing.T) {
 		c.settle("n1")
 		elapse(callTimeout)
 		c.wantStored("n1", key)
+	})
+}
+
+// A replica acknowledges a write and loses its disk, while the write is still on its way to the other two.
+func TestRestoreWaitsForWritesInFlight(t *testing.T) {
+	bubble(t, 4, func(c *cluster) {
+		key := c.findKey(func(replicas []string) bool { return lacksN1(replicas) && replicas[0] == "n2" })
+		const delay = callTimeout * 9 / 10
+		for _, id := range []string{"n3", "n4"} {
+			c.Network().Change("n1", id, func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = delay, delay })
+		}
+		written := make(chan error)
+		go func() { written <- c.add("n1", key, "milk") }()
+		elapse(callTimeout / 100)
+		c.wantStored("n2", key, "milk")
+
+		c.kill("n2")
+		c.restores["n2"] = func(dir string) {
+			c.ok(errors.Join(os.RemoveAll(filepath.Join(dir, keysDir)), os.Remove(filepath.Join(dir, progressFile))))
+		}
+		c.Restart("n2")
+		c.ok(<-written)
+		c.settle("n2")
+		if _, has := c.stored("n2", key); !has {
+			t.Error("violation: n2 has filled without a write that it acknowledged")
+		}
 	})
 }
 
