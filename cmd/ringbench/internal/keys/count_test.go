@@ -161,6 +161,7 @@ func TestUnitsOfTimes(t *testing.T) {
 		{column: "0|1500", field: "t:us", last: 1500 * time.Microsecond},
 		{column: "0|1500", field: "t:ns", last: 1500},
 		{column: "0|1.5", field: "t:m", last: 90 * time.Second},
+		{column: "0|.5", field: "t:s", last: 500 * ms},
 		{column: "0|2", field: "t:h", last: 2 * time.Hour},
 		{column: "40000|40002", field: "t:d", last: 40002 * 24 * time.Hour},
 		{column: "20250303", field: "t:ms", last: 20250303 * ms},
@@ -197,10 +198,21 @@ func TestFieldNamedLikeAUnit(t *testing.T) {
 		{"key,at,at:s\na,1,1741003200000\n", "csv:key", "at:s"},
 		{"#Fields: key at:s\na 1741003200000\n", "fields:key", "at:s"},
 		{`{"key":"a","at":1,"at:s":1741003200000}`, "json:.key", ".at:s"},
+		{"sep=~\nkey~at:s\na~1741003200000\n", "csv:key", "at:s"},
+		{"##at:s key\n1741003200000 a\n", "fields:key", "at:s"},
+		{"#Fields:at:s key\n1741003200000 a\n", "fields:key", "at:s"},
+		{"key,1:m\na,1741003200000\n", "csv:key", "1:m"},
+		{`{"key":"a",":s":1741003200000}`, "json:.key", ".:s"},
+		{`{"key":"b","at":1}` + "\n" + `{"key":"a","at:s":1741003200000}`, "json:.key", ".at:s"},
+		{strings.Repeat("{}\n", 200) + `{"key":"a","at:s":1741003200000}`, "json:.key", ".at:s"},
+		{strings.Repeat(`{"key":"b","at":1,"at:s":null}`+"\n", 200) + `{"key":"a","at:s":1741003200000}`, "json:.key", ".at:s"},
+
+		// Only the header names fields.
+		{"key,at\nat:s,1741003200\n", "csv:key", "at:s"},
 	} {
 		set, err := load(t, tt.text, tt.format, tt.field)
 		if err != nil || set.Time(0).Unix() != 1741003200 {
-			t.Errorf("%q: got error %v, or another time than that of the field %s", tt.text, err, tt.field)
+			t.Errorf("%.80q: got error %v, or another time than that of the field %s", tt.text, err, tt.field)
 		}
 	}
 }

@@ -344,8 +344,9 @@ func (c *csvReader) startNamed(f Format) error {
 	header, _ := c.lines.peek(0)
 	c.key = column(c.header, f.key)
 	if f.time != "" {
-		if c.at = column(c.header, f.time); c.at < 0 {
-			return c.noColumn(f.time, c.header, header.n)
+		name := c.times.selectColumn(c.header)
+		if c.at = column(c.header, name); c.at < 0 {
+			return c.noColumn(name, c.header, header.n)
 		}
 	}
 	if f.count != "" {

@@ -98,7 +98,7 @@ func (d *directiveLog) declare(names []string) {
 		d.key = firstColumn(names, directiveColumns[f.key])
 	}
 	if f.time != "" {
-		d.at = find(f.time)
+		d.at = find(d.times.selectColumn(names))
 	}
 	if f.count != "" {
 		d.count = find(f.count)

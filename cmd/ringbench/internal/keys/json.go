@@ -14,6 +14,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
+const reasonNoField = "no such JSON field"
+
 // An object is the text of a valid JSON object, or "".
 type object string
 
@@ -51,13 +53,19 @@ func (o object) field(path string) (string, *lineError) {
 	text, ok := found.Text()
 	switch {
 	case !found.Exists():
-		return "", skipf("no such JSON field", ".%s", path)
+		return "", skipf(reasonNoField, ".%s", path)
 	case len(found.Elements) > 1:
 		return "", skipf("JSON path selects every element", ".%s; select one, as in [0]", path)
 	case !ok:
 		return "", skipf("JSON field is not a string, number or boolean", ".%s", path)
 	}
 	return text, nil
+}
+
+// has reports whether o has a field of any type at a path, which starts with a dot.
+func (o object) has(path string) bool {
+	_, why := o.field(path[1:])
+	return why == nil || why.reason != reasonNoField
 }
 
 // time returns the timestamp at a path.
@@ -81,19 +89,25 @@ func (o object) count(path string, p *countParser) (int, *lineError) {
 	return p.parse(text)
 }
 
-// jsonFields are the paths of a record's fields. The time and the count may be "".
-type jsonFields struct{ key, time, count string }
-
-// jsonRecords returns a parser of JSON objects. If convert is not nil, it converts the text of
-// the key's field to the key.
-func (r *reading) jsonRecords(fields jsonFields, convert func(string) string) parser {
+// jsonRecords returns a parser of JSON objects. The key and the count are at the given paths, of
+// which the latter may be "". If convert is not nil, it converts the text of the key's field to the key.
+func (r *reading) jsonRecords(key, count string, convert func(string) string) parser {
 	r.times.style.decimal, r.counts.style.decimal = '.', '.' // as in every JSON number
+
+	// JSON has no header, and the first records may lack a field.
+	if r.times.unit != 0 {
+		for _, line := range r.lines.sample() {
+			o, _ := parseObject([]byte(line))
+			r.times.selectField(o.has)
+		}
+	}
+
 	return func(dst []Record, line []byte) ([]Record, *lineError) {
 		o, why := parseObject(line)
 		if why != nil {
 			return dst, why
 		}
-		text, why := o.field(fields.key)
+		text, why := o.field(key)
 		if why != nil {
 			return dst, why
 		}
@@ -104,11 +118,11 @@ func (r *reading) jsonRecords(fields jsonFields, convert func(string) string) pa
 			return dst, skip("empty key")
 		}
 		record := Record{Key: []byte(text)}
-		if fields.time != "" {
-			record.Time, why = o.time(fields.time, &r.times)
+		if at := r.times.selectField(o.has); at != "" {
+			record.Time, why = o.time(at[1:], &r.times)
 		}
-		if fields.count != "" && why == nil {
-			record.Count, why = o.count(fields.count, &r.counts)
+		if count != "" && why == nil {
+			record.Count, why = o.count(count, &r.counts)
 		}
 		return append(dst, record), why
 	}

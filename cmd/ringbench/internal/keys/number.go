@@ -55,6 +55,10 @@ func (n *numberStyle) learn(s string) {
 // plain returns a value in the syntax of package strconv. It reports false if the value is not a
 // number in the column's style.
 func (n *numberStyle) plain(s string) (string, bool) {
+	if strings.HasPrefix(s, ".") && isDigits(s[1:]) {
+		s = "0" + s
+	}
+
 	n.learn(s)
 	if isDigits(s) {
 		return s, true

@@ -57,9 +57,6 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 	} else if s.used.kind == kindAuto {
 		s.used.kind = kindLines
 	}
-	if s.used.suffix != "" {
-		s.used = s.used.resolveUnit(r.lines.sample())
-	}
 	r.times, r.counts.style.whole = newTimeParser(s.used), true
 
 	stopped, records, first := false, int64(0), ""
@@ -153,7 +150,7 @@ func (r *reading) parser(f Format) (parser, error) {
 	case kindRegexp:
 		return r.regexpRecords(f), nil
 	case kindJSON:
-		return r.jsonRecords(jsonFields{f.key[1:], strings.TrimPrefix(f.time, "."), strings.TrimPrefix(f.count, ".")}, nil), nil
+		return r.jsonRecords(f.key[1:], strings.TrimPrefix(f.count, "."), nil), nil
 	case kindLines:
 		return func(dst []Record, line []byte) ([]Record, *lineError) { return append(dst, Record{Key: line}), nil }, nil
 	}
@@ -174,7 +171,10 @@ func (r *reading) parser(f Format) (parser, error) {
 		}
 	}
 	r.how = "field ." + key + " of a JSON access log"
-	return r.jsonRecords(jsonFields{key: key, time: log.time}, func(s string) string { return logKey(f.key, s) }), nil
+	if log.time != "" {
+		r.times.field = "." + log.time
+	}
+	return r.jsonRecords(key, "", func(s string) string { return logKey(f.key, s) }), nil
 }
 
 // fail names the file and the line of a failed read.

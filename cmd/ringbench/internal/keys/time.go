@@ -48,6 +48,9 @@ const firstPlausibleYear, lastPlausibleYear = 1990, 2059
 // A timeParser reads the timestamps of one column or field. Times without a zone
 // are UTC.
 type timeParser struct {
+	field    string // the selected field, or "" for none
+	fullName string // that name followed by the unit, as the user wrote it
+
 	order string        // of a date such as 01/02/2025: "dmy", "mdy" or "" for unknown
 	unit  time.Duration // of numbers, or 0 to take it from their magnitude
 	style numberStyle   // of numbers with a unit
@@ -64,32 +67,23 @@ type timeParser struct {
 // newTimeParser returns the parser for the time field of f.
 func newTimeParser(f Format) timeParser {
 	if unit := timeUnits[f.suffix]; unit != 0 {
-		return timeParser{unit: unit}
+		return timeParser{field: f.time, unit: unit, fullName: f.time + ":" + f.suffix}
 	}
-	return timeParser{order: f.suffix}
+	return timeParser{field: f.time, order: f.suffix}
 }
 
-// resolveUnit returns f without a unit if the input has a field whose name ends like one, such as
-// a column "elapsed:ms".
-func (f Format) resolveUnit(sample []string) Format {
-	if timeUnits[f.suffix] == 0 {
-		return f
+// selectField returns the name of the time field. Once the input has a field whose own name ends
+// like the unit, such as a column "elapsed:ms", that one is selected, and has no unit.
+func (p *timeParser) selectField(has func(name string) bool) string {
+	if p.unit != 0 && has(p.fullName) {
+		p.field, p.unit = p.fullName, 0
 	}
+	return p.field
+}
 
-	name := f.time + ":" + f.suffix
-	declares := func(line string) bool {
-		if f.kind == kindJSON {
-			o, _ := parseObject([]byte(line))
-			_, why := o.field(name[1:])
-			return why == nil
-		}
-		return slices.ContainsFunc([]byte(delimiters+" "+string(f.delimiter)), func(d byte) bool { return column(split(line, d), name) >= 0 })
-	}
-	named := f.kind == kindJSON || f.kind == kindCSV && !f.numbered()
-	if named && slices.ContainsFunc(sample, declares) {
-		f.time, f.suffix = name, ""
-	}
-	return f
+// selectColumn is like selectField for the columns of a header.
+func (p *timeParser) selectColumn(header []string) string {
+	return p.selectField(func(name string) bool { return column(header, name) >= 0 })
 }
 
 // warnOfTimes warns of the assumptions on which the times were read.
@@ -100,7 +94,7 @@ func (r *reading) warnOfTimes(f Format) {
 	// The times of a detected log have no field whose unit the user could state.
 	advice := ""
 	if f.time != "" || f.kind == kindRegexp {
-		advice = fmt.Sprintf("; to state their unit, use --time-field %s:ms, or ns, us, s, m, h or d", cmp.Or(f.time, "time"))
+		advice = fmt.Sprintf("; to state their unit, use --time-field %s:ms, or ns, us, s, m, h or d", cmp.Or(p.field, "time"))
 	}
 	switch {
 	case p.serial:
