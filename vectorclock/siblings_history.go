@@ -184,9 +184,16 @@ func (h *history) clock() Clock {
 }
 
 // forWrite returns h with entries for actor and for all actors that have events in context. It also
-// returns the index of actor, and appends to covered the count that context has for each writer.
-func (h *history) forWrite(context *Clock, actor string, covered []int64) (_ history, own int, _ []int64) {
-	others := make([]string, 0, draftWriters)
+// returns the index of actor, and the count that context has for each writer. Those are in buf if they fit.
+func (h *history) forWrite(context *Clock, actor string, buf []int64) (_ history, own int, covered []int64) {
+	own, known := slices.BinarySearch(h.names, actor)
+	if known {
+		if covered, complete := h.align(context, buf); complete {
+			return *h, own, covered
+		}
+	}
+
+	others := slices.Grow(make([]string, 0, draftWriters), context.Len()+1)
 	for i, name := range context.actors().names {
 		if context.count(i) > 0 {
 			others = append(others, name)
@@ -195,14 +202,34 @@ func (h *history) forWrite(context *Clock, actor string, covered []int64) (_ his
 	if at, found := slices.BinarySearch(others, actor); !found {
 		others = slices.Insert(others, at, actor)
 	}
-	wide := *h
-	if union := appendUnion(make([]string, 0, draftWriters), h.names, others); len(union) > len(h.names) {
-		wide = h.widen(rosters.shareNames(union))
-	}
+	union := slices.Grow(make([]string, 0, draftWriters), max(len(h.names)+1, len(others)))
+	wide := h.widen(rosters.shareNames(appendUnion(union, h.names, others)))
 
-	for _, name := range wide.names {
-		covered = append(covered, int64(context.Count(name)))
-	}
 	own, _ = slices.BinarySearch(wide.names, actor)
+	covered, _ = wide.align(context, buf)
 	return wide, own, covered
+}
+
+// align returns the count that context has for each writer, in buf if they fit. It reports false
+// if context has an event of another actor.
+func (h *history) align(context *Clock, buf []int64) (covered []int64, complete bool) {
+	covered = slices.Grow(buf[:0], len(h.names))[:len(h.names)]
+	clear(covered)
+
+	place := 0
+	for i, name := range context.actors().names {
+		count := context.count(i)
+		if count == 0 {
+			continue
+		}
+		for place < len(h.names) && h.names[place] != name {
+			place++
+		}
+		if place == len(h.names) {
+			return nil, false
+		}
+		covered[place] = int64(count)
+		place++
+	}
+	return covered, true
 }
