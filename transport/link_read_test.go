@@ -167,3 +167,36 @@ func TestOverlongHeadEndsTheLink(t *testing.T) {
 		t.Error("the node waits for the rest of a frame that exceeds the limit")
 	}
 }
+
+// In a large cluster, dozens of links expire each second. The read buffers that all links share must outlive them.
+func TestClosingLinkReturnsItsReadBuffer(t *testing.T) {
+	testenv.SkipUnderRace(t, "sync.Pool drops items at random")
+	bubble(t, func(w *world) {
+		a := w.start("a", func(c *transport.Config) {
+			findByID(c)
+			c.IdleTimeout = time.Second
+		})
+		b := w.start("b", nil)
+		if err := b.Register("echo", &echo{}); err != nil {
+			w.t.Fatal(err)
+		}
+
+		const links = 20
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range links {
+			recovers(w, a, "b", time.Second)
+			elapse(3 * time.Second)
+		}
+		runtime.ReadMemStats(&after)
+
+		if downs := len(w.seen("a", transport.LinkDown)); downs != links {
+			w.t.Fatalf("%d links closed, want %d", downs, links)
+		}
+
+		// The two ends of a link allocate about 75 KiB, and a read buffer has 64 KiB.
+		if each := (after.TotalAlloc - before.TotalAlloc) / links; each > 110<<10 {
+			w.t.Errorf("each link allocates %d bytes, want at most 110 KiB", each)
+		}
+	})
+}
