@@ -40,7 +40,6 @@ type callTable struct {
 	free  []*pendingCall // ready for reuse; each keeps its index
 	err   error          // non-nil once the link has failed
 	open  int            // number of waiting calls
-	relay int            // how many of them are requests to the relay service
 	empty cond           // signaled when open is 0
 	first uint64         // generation of a new slot
 	timer *time.Timer
@@ -70,9 +69,6 @@ func (c *callTable) add(server string, deadline time.Time) (*pendingCall, error)
 		c.slots = append(c.slots, p)
 	}
 	c.open++
-	if server == relayName {
-		c.relay++
-	}
 	p.server, p.deadline, p.alone = server, deadline, len(c.slots)-len(c.free) == 1
 	if c.next.IsZero() || deadline.Before(c.next) {
 		c.arm(deadline)
@@ -144,9 +140,6 @@ func (c *callTable) takeLocked(corr uint64) *pendingCall {
 	if p != nil {
 		c.slots[uint32(corr)] = nil
 		c.open--
-		if p.server == relayName {
-			c.relay--
-		}
 		c.signalEmpty()
 	}
 	return p
@@ -326,7 +319,7 @@ func (c *callTable) fail(err error) {
 			p.done <- outcome{err: err}
 		}
 	}
-	c.free, c.open, c.relay = nil, 0, 0
+	c.free, c.open = nil, 0
 	c.signalEmpty()
 }
 
@@ -351,13 +344,4 @@ func (c *callTable) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.open
-}
-
-// holdsUpCaller reports whether a call waits that has no other link to try. A request for a relay
-// has, because its search continues with the next relay. If such requests hastened the test of a
-// silent link, then under packet loss each test would start those of other links.
-func (c *callTable) holdsUpCaller() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.open > c.relay
 }

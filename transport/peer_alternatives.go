@@ -45,7 +45,7 @@ func (l *link) testAlternatives() *alternatives {
 // justifies one.
 func (l *link) mayTestDirect() bool {
 	calm := l.k.now() < l.k.relay.calmUntil.Load()
-	return !l.isRelayed() && l.canRetire() && (!calm || l.calls.holdsUpCaller())
+	return !l.isRelayed() && l.canRetire() && (!calm || l.calls.len() > 0)
 }
 
 func (a *alternatives) start(test func() bool) {

@@ -225,13 +225,7 @@ func (s *search) tryRelays(ctx context.Context) (reached bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, max(dialTimeout-after/2, 2*after))
 	defer cancel()
 	var failures []string
-	relays := s.relays()
-	for i, via := range relays {
-		if i == len(relays)-1 {
-			// A request for a relay does not hasten the test of a silent link, but no other is left.
-			s.k.Suspect(via)
-		}
-
+	for _, via := range s.relays() {
 		r := route{id: s.id, addr: s.addr, via: via}
 		err := s.try(ctx, r)
 		if err == nil || reasonDial(err) == reasonStatus {

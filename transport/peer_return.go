@@ -54,8 +54,8 @@ func (l *link) tendRelayed(r route) {
 }
 
 // returnToDirect tests the direct path until it works, and then moves the traffic of l there.
-// The first test comes after wait times Relay.After, and has an echo of the given size. All later
-// ones have a full echo.
+// The first test comes after wait times Relay.After, and has an echo of at least the given size.
+// All later ones have a full echo.
 func (l *link) returnToDirect(ctx context.Context, wait int, addr string, echo int) {
 	k, p := l.k, l.peer
 	warned := false
@@ -106,8 +106,8 @@ func (p *peer) awaitProbe(ctx context.Context, n int, addr string) bool {
 // errNarrow reports a path on which a handshake succeeded, and an echo test failed.
 var errNarrow = errors.New("echo test failed")
 
-// testDirect tests the direct path to the peer of l with an echo of the given size, without creating
-// a link. The error wraps [session.ErrNoEcho] if the peer answered, but supports only the handshake.
+// testDirect tests the direct path to the peer of l with an echo of at least the given size, without
+// creating a link. The error wraps [session.ErrNoEcho] if the peer answered, but supports only the handshake.
 func (l *link) testDirect(ctx context.Context, addr string, echo int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, ErrTimeout)
 	defer cancel()
@@ -116,6 +116,12 @@ func (l *link) testDirect(ctx context.Context, addr string, echo int) error {
 	if err != nil {
 		return err
 	}
+
+	// An echo must fill a segment, or it would pass a path that drops only jumbo frames.
+	if size, known := largestSegment(c); !known || size > echo {
+		echo = session.FullEcho
+	}
+
 	local := l.k.dialConfig(r)
 	local.Admit = func(about Peer) error {
 		if about.Instance != l.about.Instance {

@@ -31,7 +31,7 @@ const caveats = `Caveats:
 - Failure detection has at most six trials for clusterluck, and one or two where a trial takes seconds, as all of memberlist's do.
   These rows show an order of magnitude, and have no ratio.
 - Packet loss is injected above the sockets. Datagrams are dropped, and stream data is delayed by 200 ms or more, as by a TCP
-  retransmission.
+  retransmission. The sockets then have the segment size of Ethernet.
 - CPU, garbage and bytes are process totals divided by the number of nodes. Bytes exclude IP, TCP and UDP headers.
 - An idle cluster is sampled in windows of 12 s.
 - Memory is the growth of the process since before its first node started.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -36,6 +37,9 @@ type conn struct {
 	closed  bool
 	ended   bool
 }
+
+// SyscallConn lets a node read the options of the socket, as it can on a real network.
+func (c *conn) SyscallConn() (syscall.RawConn, error) { return c.Conn.(*net.TCPConn).SyscallConn() }
 
 func (c *conn) lost() bool {
 	if c.to < 0 {

@@ -13,12 +13,13 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	to := h.net.node(far)
+	var d net.Dialer
 	if h.net.rough {
 		if err := h.knock(ctx, to); err != nil {
 			return nil, err
 		}
+		d.Control = limitSegments
 	}
-	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err

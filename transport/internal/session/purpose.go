@@ -23,8 +23,8 @@ const (
 	// FullEcho exceeds a jumbo frame, so the record needs packets of the path's full size.
 	FullEcho = 16 << 10
 
-	// ShortEcho exceeds an Ethernet frame. It finds a tunnel that drops full-size packets, but
-	// not a path that drops only jumbo frames.
+	// ShortEcho exceeds a standard Ethernet frame. It suffices for a connection that cannot
+	// use jumbo frames.
 	ShortEcho = 1600
 )
 
