@@ -213,7 +213,10 @@ func (h *history) forWrite(context *Clock, actor string, buf []int64) (_ history
 // align returns the count that context has for each writer, in buf if they fit. It reports false
 // if context has an event of another actor.
 func (h *history) align(context *Clock, buf []int64) (covered []int64, complete bool) {
-	covered = slices.Grow(buf[:0], len(h.names))[:len(h.names)]
+	if len(h.names) > cap(buf) {
+		buf = make([]int64, len(h.names))
+	}
+	covered = buf[:len(h.names)]
 	clear(covered)
 
 	place := 0
