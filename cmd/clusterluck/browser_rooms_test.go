@@ -27,7 +27,7 @@ import (
 
 const roomLines = `[...document.querySelectorAll('li')].map(li => li.textContent)`
 
-// Two browsers on different replicas keep posting while each replica is replaced, and then killed.
+// Two browsers on different instances keep posting while each instance is replaced, and then killed.
 func TestBrowserRoomsShowEveryLineOnceAndInOrder(t *testing.T) {
 	program := buildExample(t, "rooms")
 	for _, network := range []bool{true, false} {

@@ -27,7 +27,7 @@ import (
 // databasePassword must appear in no output.
 const databasePassword = "never-print-this"
 
-// A desk runs commands that know only a database, on the in-memory network of its replicas.
+// A desk runs commands that know only a database, on the in-memory network of its instances.
 type desk struct {
 	*testing.T
 	network *transporttest.Network
@@ -131,7 +131,7 @@ func (m *mailer) start(d *desk, host string, store entity.Store) *service.App {
 	return replica
 }
 
-// operate goes through an incident: with both replicas, with one, without a path to either, and after they
+// operate goes through an incident: with both instances, with one, without a path to either, and after they
 // have stopped.
 func (d *desk) operate(store entity.Store) {
 	var m mailer
@@ -208,7 +208,7 @@ func TestCheckWaitsForRenewalsBeyondAShortTimeout(t *testing.T) {
 		d := newDesk(t, path+".copy")
 		new(mailer).start(d, "a", newSQLiteStore(t, path))
 
-		// Nothing renews the registration in a copy, as if the replica had died.
+		// Nothing renews the registration in a copy, as if the instance had died.
 		db := testenv.Must(sql.Open("sqlite", path))
 		defer db.Close()
 		testenv.Must(db.Exec("VACUUM INTO ?", path+".copy"))
@@ -223,7 +223,7 @@ func TestDatabaseSettings(t *testing.T) {
 	d := newDesk(t, path)
 	new(mailer).start(d, "a", store)
 
-	d.env["CLUSTERLUCK_PORT"] = "1" // as in a replica's container
+	d.env["CLUSTERLUCK_PORT"] = "1" // as in an instance's container
 	d.run(cli.ExitOK, "members", "a:7022")
 	d.run(cli.ExitRefused, "-H a:7022 -a "+cookie+" members")
 	d.run(cli.ExitUsage, "cookie derive --role observer", "have no cookie")

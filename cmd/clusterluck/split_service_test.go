@@ -143,7 +143,7 @@ func (d *desk) operateSplit(store entity.Store, situation splitSituation) {
 	}
 }
 
-// explainFailure prints the queues and the replicas' log if the test has failed.
+// explainFailure prints the queues and the instances' log if the test has failed.
 func (s *splitService) explainFailure(roles []splitRole) {
 	if !s.Failed() {
 		return
@@ -408,7 +408,7 @@ func TestCheckFindsUndeliverableMessagesInTheStore(t *testing.T) {
 	}
 }
 
-// A replica without a network still listens, but the result does not depend on that.
+// An instance without a network still listens, but the result does not depend on that.
 func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 	for name, refusing := range map[string][]string{"none in reach": {"web", "worker", "extra"}, "web in reach": {"worker", "extra"}} {
 		t.Run(name, func(t *testing.T) {
@@ -441,7 +441,7 @@ func TestCheckJudgesReplicasWithoutANetworkByTheStore(t *testing.T) {
 				s.running[extra].Close()
 				s.run(cli.ExitOK, "check")
 
-				// A replica that has lost the database renews nothing, like one that has died.
+				// An instance that has lost the database renews nothing, like one that has died.
 				db := testenv.Must(sql.Open("sqlite", path))
 				s.store = testenv.Must(sqlitestore.New(t.Context(), db, sqlitestore.Config{}))
 				s.noNetwork = true

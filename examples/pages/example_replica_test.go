@@ -44,7 +44,7 @@ func Example_counter() {
 		log.Fatal(err)
 	}
 	defer app.Close()
-	total, err := add.Call(ctx, app.Node(), "user:42", 1) // on any replica
+	total, err := add.Call(ctx, app.Node(), "user:42", 1) // on any instance
 
 	host, _, _ := net.SplitHostPort(app.Node().Addr())
 	fmt.Println(total, err, host)

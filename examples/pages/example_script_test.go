@@ -52,7 +52,7 @@ func newAdmin(node *membership.Cluster, kind string) (entity.Admin, error) {
 			return entity.Admin{Kernel: node.Kernel(), Node: m.ID}, nil
 		}
 	}
-	return entity.Admin{}, fmt.Errorf("no live replica hosts %s", kind)
+	return entity.Admin{}, fmt.Errorf("no live instance hosts %s", kind)
 }
 
 func retryParked(ctx context.Context, out io.Writer, admin entity.Admin, kind string) error {

@@ -245,7 +245,7 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-// deadEnd returns an address that closes every connection. Replicas that advertise it cannot reach each other.
+// deadEnd returns an address that closes every connection. Instances that advertise it cannot reach each other.
 func deadEnd(t *testing.T) string {
 	listener := listen(t)
 	go func() {

@@ -217,7 +217,7 @@ func (s *session) startNode(words []string, want string) {
 	s.t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
-		// Such a program is a replica of a store. Only the crash of another one is a reason to warn.
+		// Such a program is an instance of a store. Only the crash of another one is a reason to warn.
 		if ownServer != "" && !s.sawCrash[cmd] {
 			text, err := os.ReadFile(log.Name())
 			must(s.t, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A hub shares one watch among the readers of each room, so a post runs the view once per replica
+// A hub shares one watch among the readers of each room, so a post runs the view once per instance
 // instead of once per browser. That is correct only because the view does not depend on its
 // caller. A hub is safe for concurrent use.
 type hub struct {

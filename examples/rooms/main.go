@@ -1,16 +1,16 @@
 // Command rooms serves chat rooms whose history outgrows the limit of one state:
 //
 //   - A room keeps its latest lines, and moves each full page to an entity of its own (room.go).
-//   - The browsers of a room share one watch on each replica (hub.go).
-//   - A browser gets the lines as server-sent events, and resumes at any replica (stream.go).
+//   - The browsers of a room share one watch on each instance (hub.go).
+//   - A browser gets the lines as server-sent events, and resumes at any instance (stream.go).
 //   - The lobby reads many rooms without activating them (routes.go).
 //
 // Run it, and open http://127.0.0.1:7080/ in two browsers:
 //
 //	go run ./examples/rooms
 //
-// The pages have no access control. For a second replica, repeat the command with another -http.
-// With CLUSTERLUCK_NO_NETWORK=true, the replicas share only the database.
+// The pages have no access control. For a second instance, repeat the command with another -http.
+// With CLUSTERLUCK_NO_NETWORK=true, the instances share only the database.
 package main
 
 import (

@@ -48,7 +48,7 @@ func TestLongHistory(t *testing.T) {
 	long := bytesWritten(t, file, func() { postLines(sample) }) / sample
 	t.Logf("a post writes %d bytes with 100 kB of history, and %d with %d kB", short, long, history/1000)
 	// Request IDs are hashes, so each changes a page of its own once their index has grown. The tolerance
-	// covers that page, and the replica's periodic writes.
+	// covers that page, and the instance's periodic writes.
 	if short < maxLineBytes || long > short*3/2 {
 		t.Error("want the same cost, and at least the size of the line")
 	}

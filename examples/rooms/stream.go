@@ -60,7 +60,7 @@ func (s *stream) follow(ctx context.Context, h *hub, name string) error {
 			s.next = cursor{page: s.next.page + 1}
 		}
 
-		// A browser that comes from another replica can be ahead of this feed.
+		// A browser that comes from another instance can be ahead of this feed.
 		var lines []string
 		if s.next.page == room.Page {
 			lines = room.Lines

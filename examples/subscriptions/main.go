@@ -11,7 +11,7 @@
 //	go run ./examples/subscriptions -postgres postgres://localhost/billing
 //	go run ./examples/subscriptions -mysql 'app:secret@tcp(localhost)/billing'
 //
-// The page has no access control. For a second replica, repeat the command with another -http.
+// The page has no access control. For a second instance, repeat the command with another -http.
 package main
 
 import (

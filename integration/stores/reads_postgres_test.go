@@ -50,7 +50,7 @@ func TestPostgresWebProcessGetsTheStateOfAWorker(t *testing.T) {
 	}
 }
 
-// startWebProcess starts a replica that does not host the worker's kind.
+// startWebProcess starts an instance that does not host the worker's kind.
 func startWebProcess(t *testing.T, s entity.Store, noNetwork bool) *membership.Cluster {
 	store := service.NewStore(func(context.Context) (entity.Store, error) { return s, nil })
 	accounts := entity.Kind[int]{Name: "account", Init: func(context.Context, *entity.Entity[int]) error { return nil }}

@@ -82,7 +82,7 @@ func startLedgers(t *testing.T, database string) *service.App {
 	return app
 }
 
-// A Ledger is the API of a replica, for package rpc.
+// A Ledger is the API of an instance, for package rpc.
 type Ledger struct{ node *membership.Cluster }
 
 // A LedgerEntry is the request of [Ledger.Append].
@@ -106,7 +106,7 @@ func (l Ledger) State(_ bool, s *membership.State) error {
 	return nil
 }
 
-// TestReplicaProcess is the main function of a replica of a platform.
+// TestReplicaProcess is the main function of an instance of a platform.
 func TestReplicaProcess(t *testing.T) {
 	if *replicaDatabase == "" {
 		return
@@ -123,7 +123,7 @@ func TestReplicaProcess(t *testing.T) {
 	must(t, app.Close())
 }
 
-// TestClientProcess is the main function of a script that calls the replicas.
+// TestClientProcess is the main function of a script that calls the instances.
 func TestClientProcess(t *testing.T) {
 	if *replicaDatabase == "" {
 		return
@@ -138,7 +138,7 @@ func TestClientProcess(t *testing.T) {
 type platform struct {
 	*fleet
 	database string
-	args     []string // further flags of the replicas
+	args     []string // further flags of the instances
 
 	processes []*proc.Process // all that have started
 
@@ -178,7 +178,7 @@ func (p *platform) route(backends []backend) {
 	p.backends = backends
 }
 
-// launch starts n replicas at once, and adds them to the load balancer.
+// launch starts n instances at once, and adds them to the load balancer.
 func (p *platform) launch(n int) {
 	var started []*proc.Process
 	for range n {
@@ -195,7 +195,7 @@ func (p *platform) launch(n int) {
 	}
 }
 
-// crash kills the n oldest replicas, starts some others, and logs when every host answers again.
+// crash kills the n oldest instances, starts some others, and logs when every host answers again.
 func (p *platform) crash(n, replacements int) {
 	began := time.Now()
 	for _, b := range p.backends[:n] {
@@ -214,7 +214,7 @@ func (p *platform) crash(n, replacements int) {
 	p.Logf("killed %d and started %d: 30 keys were written after %v", n, replacements, time.Since(began).Round(time.Millisecond))
 }
 
-// replace starts new replicas, and stops all of the old ones.
+// replace starts new instances, and stops all of the old ones.
 func (p *platform) replace() {
 	blue, failed := p.backends, p.failed.Load()
 	p.launch(len(blue))
@@ -226,7 +226,7 @@ func (p *platform) replace() {
 	}
 }
 
-// terminate signals replicas at once, and gives them 10 s to exit.
+// terminate signals instances at once, and gives them 10 s to exit.
 func (p *platform) terminate(replicas []backend) {
 	began := time.Now()
 	for _, b := range replicas {
@@ -259,7 +259,7 @@ func (p *platform) checkNoWarnings() {
 	}
 }
 
-// awaitRing waits until the running replicas form one ring without dead members.
+// awaitRing waits until the running instances form one ring without dead members.
 func (p *platform) awaitRing() (last membership.State) {
 	p.await("the replicas form one ring", func() bool {
 		return !slices.ContainsFunc(p.backends, func(b backend) bool {

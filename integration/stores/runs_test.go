@@ -107,13 +107,13 @@ func (l Ledger) Quote(n int, _ *bool) error {
 	return err
 }
 
-// Separated counts the registered replicas outside this one's ring.
+// Separated counts the registered instances outside this one's ring.
 func (l Ledger) Separated(_ bool, n *int) error {
 	*n = len(l.node.Separated())
 	return nil
 }
 
-// A closedNetwork is that of a platform whose replicas cannot reach each other.
+// A closedNetwork is that of a platform whose instances cannot reach each other.
 type closedNetwork struct{}
 
 func (closedNetwork) Dial(context.Context, string) (net.Conn, error) {
@@ -125,7 +125,7 @@ func (closedNetwork) Listen(addr string) (net.Listener, error) { return net.List
 // A countingProvider is a mock service without idempotency keys.
 type countingProvider struct {
 	mu       sync.Mutex
-	requests map[string][]string // the replicas that have sent them, by job
+	requests map[string][]string // the instances that have sent them, by job
 }
 
 func (p *countingProvider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
@@ -140,7 +140,7 @@ func (p *countingProvider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 
 func isCharge(job string) bool { return strings.HasPrefix(job, "charge") }
 
-// chargers returns the number of replicas that have requested a charge.
+// chargers returns the number of instances that have requested a charge.
 func (p *countingProvider) chargers() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +153,7 @@ func (p *countingProvider) chargers() int {
 	return len(replicas)
 }
 
-// A shop is a platform whose replicas host orders.
+// A shop is a platform whose instances host orders.
 type shop struct {
 	*platform
 	store    entity.Store
@@ -173,10 +173,10 @@ func newShop(t *testing.T, database string, replicaArgs ...string) *shop {
 
 func orderKey(n int) string { return fmt.Sprint("order", n%jobKeys) }
 
-// quoteKey returns one of two keys, so that each takes turns at all three replicas.
+// quoteKey returns one of two keys, so that each takes turns at all three instances.
 func quoteKey(n int) string { return fmt.Sprint("quoted", n%2) }
 
-// launchSeparated starts three separated replicas, and waits until they have noticed each other.
+// launchSeparated starts three separated instances, and waits until they have noticed each other.
 func (s *shop) launchSeparated() {
 	s.launch(3)
 	for _, b := range s.backends {
@@ -256,7 +256,7 @@ func (s *shop) checkRequests(jobs int) {
 	s.Logf("%d requests for %d jobs; the queue was empty after %v", total, len(s.provider.requests), time.Since(began).Round(time.Second))
 }
 
-// checkRolloutRunsJobsOnce replaces three connected replicas while each key has a backlog.
+// checkRolloutRunsJobsOnce replaces three connected instances while each key has a backlog.
 func checkRolloutRunsJobsOnce(t *testing.T, database string) {
 	s := newShop(t, database)
 	s.launch(3)
@@ -270,7 +270,7 @@ func checkRolloutRunsJobsOnce(t *testing.T, database string) {
 	}
 }
 
-// checkSeparatedReplicasRunJobsOnce runs backlogs on three separated replicas, all of which also update the keys.
+// checkSeparatedReplicasRunJobsOnce runs backlogs on three separated instances, all of which also update the keys.
 func checkSeparatedReplicasRunJobsOnce(t *testing.T, database string) {
 	s := newShop(t, database, "-separated")
 	s.launchSeparated()
@@ -301,8 +301,8 @@ func checkSeparatedReplicasRunJobsOnce(t *testing.T, database string) {
 	s.checkRequests(jobKeys*jobsPerKey + reminders/reminderShare)
 }
 
-// checkStopOfAllRunsHandlersOnce stops and restarts three replicas without a network, whose jobs read other entities.
-// Calls that never overlap go to the replicas in turn.
+// checkStopOfAllRunsHandlersOnce stops and restarts three instances without a network, whose jobs read other entities.
+// Calls that never overlap go to the instances in turn.
 func checkStopOfAllRunsHandlersOnce(t *testing.T, database string) {
 	s := newShop(t, database, "-no-network")
 	quotes := 0

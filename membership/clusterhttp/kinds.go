@@ -35,7 +35,7 @@ type kindTotal struct {
 	WithoutStore int `json:"without_store"`
 	Unknown      int `json:"unknown"` // that have not replied
 
-	Separated int  `json:"separated,omitempty"`  // the replicas outside the ring, if no host is inside
+	Separated int  `json:"separated,omitempty"`  // the instances outside the ring, if no host is inside
 	FromStore bool `json:"from_store,omitempty"` // a host of another kind has measured the queue
 
 	Store bool `json:"store,omitempty"` // Dormant omits the keys in the store, which nothing counts

@@ -84,7 +84,7 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 }
 
 // gatewayOf returns a member that hosts a kind or has measured its queue, preferably this node, or "". It uses
-// the survey, because a drained host is not announced. A replica without kinds can count rows, but not list them.
+// the survey, because a drained host is not announced. An instance without kinds can count rows, but not list them.
 func (h *Handler) gatewayOf(ctx context.Context, kind string) (id string, canList bool) {
 	self := h.cluster.ID()
 	o := newOverview(h.surveyor.latest(ctx), h.cluster.Members(), membership.MemberEntities{Node: self, Kinds: h.cluster.Entities()})

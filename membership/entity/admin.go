@@ -21,7 +21,7 @@ const MaxAdminRows = admin.MaxRows
 // safe for concurrent use. It returns states and replies as CBOR, which wire.Unmarshal decodes. It
 // takes states and requests as any value that encodes like the kind's type, or as [JSON] or [CBOR].
 //
-// A replica that hosts any kind builds one from the result of service.Start:
+// A process that hosts any kind builds one from the result of service.Start:
 //
 //	admin := entity.Admin{Kernel: app.Node().Kernel(), Node: app.Node().ID()}
 //
@@ -211,7 +211,7 @@ func (a Admin) RetryAll(ctx context.Context, kind string) (int, error) {
 // DropMessages deletes the undelivered messages to a key, and counts them. It stops the key's entity
 // meanwhile, as [Admin.Set] does, and so ends a chain in which each message sends the next to the same
 // key. The key keeps its state and its alarm. In memory mode, only the messages that the kind itself
-// has sent are dropped. After a success, none of the messages starts. Among replicas that cannot reach each other,
+// has sent are dropped. After a success, none of the messages starts. Among instances that cannot reach each other,
 // that takes a second. If a host did not answer, the error wraps [ErrIncomplete].
 func (a Admin) DropMessages(ctx context.Context, kind, key string) (int, error) {
 	r, err := a.do(ctx, admin.DropMessagesEvent, admin.Request{Kind: kind, Key: []byte(key)})

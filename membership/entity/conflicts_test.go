@@ -83,7 +83,7 @@ func TestRetryLeavesARunningRowAlone(t *testing.T) {
 		id := b.queuedRows(1)[0].ID
 
 		// While the handler runs, retry its row through the store and through a host in turn. If
-		// that ended the lease, another replica would run the row too.
+		// that ended the lease, another instance would run the row too.
 		retries := []func(context.Context, string, string) (bool, error){
 			entity.StoreAdmin{Store: b.kind.Store}.Retry, b.operator("n1").Retry,
 		}

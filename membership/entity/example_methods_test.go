@@ -35,7 +35,7 @@ func ExampleMethod() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(accounts, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -73,7 +73,7 @@ func ExampleMethod_CallWithID() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(counters, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -114,7 +114,7 @@ func ExampleMethod_Enqueue() {
 	store := service.NewStore(func(context.Context) (entity.Store, error) { return queue, nil })
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(mail, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -146,7 +146,7 @@ func ExampleView() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(carts, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -182,7 +182,7 @@ func ExampleView_Watch() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(games, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -233,7 +233,7 @@ func ExampleMethod_Send() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(accounts, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -277,7 +277,7 @@ func ExampleAlarm() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(sessions, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -324,7 +324,7 @@ func ExampleTx_Continue() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(reports, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -380,7 +380,7 @@ func ExampleKind_Get() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(reports, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -424,7 +424,7 @@ func ExampleKind_Scan() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(games, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -30,7 +30,7 @@ func Example() {
 	})
 	app, err := service.Start(ctx, store, service.Config{
 		Kinds: []service.Kind{service.HostWithStore(counters, store)},
-		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+		Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -25,7 +25,7 @@ import (
 func withSeparated(t *testing.T, k entity.Kind[account], test func(*testing.T, *bank)) {
 	withPaths(t, 1, k, func(t *testing.T, b *bank, s *faultyStore) {
 		b.kind.Store = s
-		b.hosts["n1"].Close() // a host learns at its start that it is a replica
+		b.hosts["n1"].Close() // a host learns at its start that it is an instance
 		b.Add("n2")
 		b.Add("n3")
 		var replicas []membership.Replica
@@ -305,7 +305,7 @@ func TestSeparatedReplicasRunEachRowOnce(t *testing.T) {
 	})
 }
 
-// Each replica keeps the key active, with a state that the others replace.
+// Each instance keeps the key active, with a state that the others replace.
 func TestSeparatedReplicaRunsNoMessageOnAStaleState(t *testing.T) {
 	const jobs = 9
 	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
@@ -381,7 +381,7 @@ func TestRowThatWaitsForTheRateHoldsNoKey(t *testing.T) {
 		b.onDeposit.Store(j.hook(0, nil))
 		b.enqueueEach(20, "k")
 		b.updateThroughAll("k", 80, time.Second)
-		j.wantFirstAttempts(t, 9) // each replica starts one at once, and then every 30 s
+		j.wantFirstAttempts(t, 9) // each instance starts one at once, and then every 30 s
 	})
 }
 
@@ -402,7 +402,7 @@ func TestSeparatedReplicasUseTheirWholeRate(t *testing.T) {
 	}
 }
 
-// The quick jobs make each replica lease a reserve, which then waits behind a long job.
+// The quick jobs make each instance lease a reserve, which then waits behind a long job.
 func TestRowThatWaitsForASlotHoldsNoKey(t *testing.T) {
 	withSeparated(t, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
 		b.succeed(b.update(t.Context(), b.Node("n1"), "k"))
@@ -453,7 +453,7 @@ func TestCallThatTimesOutBehindAHoldNamesIt(t *testing.T) {
 	})
 }
 
-// Each replica but the operator's is busy with a long call of the key, behind which the leased message waits.
+// Each instance but the operator's is busy with a long call of the key, behind which the leased message waits.
 func TestErasedMessageDoesNotStartAtASeparatedReplica(t *testing.T) {
 	withSeparated(t, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var j journal

@@ -42,8 +42,8 @@ type Method[Req, Rep any] struct {
 // In memory mode the results are the same, but nothing is durable, and a call that is in flight
 // when its host fails returns ErrUnknownOutcome at once.
 //
-// Call waits while no host is ready. On a replica of service.Start it also waits while the replica rejoins
-// after an eviction, and on a client of such replicas while none of them answers.
+// Call waits while no host is ready. On an instance of service.Start it also waits while the instance rejoins
+// after an eviction, and on a client of such instances while none of them answers.
 //
 // Call gives up when ctx is done. If ctx has no deadline, it begins no attempt after a minute, and limits
 // each to the node's CallTimeout plus Kind.Timeout. A handler's error arrives as a [genserver.Error], even
@@ -113,7 +113,7 @@ func (v View[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key 
 // Watch yields the view's reply for the entity of key, and then each different one. It shows
 // only committed states, and may skip some. A watch survives moves and crashes, and keeps its
 // entity active. The view runs after each change to the state, and at least every 30 seconds.
-// Among replicas that cannot reach each other, it shows another's update within 2 seconds.
+// Among instances that cannot reach each other, it shows another's update within 2 seconds.
 //
 // The view waits for the key's running handler, so a page that shows a long job should begin with
 // [Kind.Get]. The watch waits for as long as the key runs other handlers. Otherwise it waits for

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// Separated replicas ask the store who runs a key. Connected ones know that, and must not pay for it.
+// Separated instances ask the store who runs a key. Connected ones know that, and must not pay for it.
 // With -v and -long, the test prints the figures of docs/benchmarks/durable.md.
 func TestStatementsOfReplicas(t *testing.T) {
 	if testing.Short() {
@@ -83,7 +83,7 @@ func (s *replicaSchedule) touch(n, keys int) {
 	})
 }
 
-// callSteadily makes n calls through the replicas in turn, 50 in a second, and waits for them.
+// callSteadily makes n calls through the instances in turn, 50 in a second, and waits for them.
 func (s *replicaSchedule) callSteadily(n int, call func(context.Context, *membership.Cluster, int) error) {
 	replicas := s.replicas()
 	var calls sync.WaitGroup

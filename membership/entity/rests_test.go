@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// A replica runs a short job, and leases a long one within the same turn. A slow call then keeps that job in
-// the mailbox until the turn is over. The key must rest first, for the updates at the other replicas.
+// An instance runs a short job, and leases a long one within the same turn. A slow call then keeps that job in
+// the mailbox until the turn is over. The key must rest first, for the updates at the other instances.
 func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 	const (
 		shortJob = 300 * time.Millisecond
@@ -31,7 +31,7 @@ func TestJobBehindASlowCallDoesNotProlongTheTurn(t *testing.T) {
 		}
 		b.onDeposit.Store(j.hook(longJob, nil))
 
-		// Only the holder starts its slow call. At the other replicas, that waits behind the quick update.
+		// Only the holder starts its slow call. At the other instances, that waits behind the quick update.
 		failures := make(chan error)
 		for _, node := range b.Nodes() {
 			ctx := b.within(longJob / 2)

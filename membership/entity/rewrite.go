@@ -67,7 +67,7 @@ type Rewritten struct {
 // ctx is done. A dormant entity is started for the write, with Kind.Init, and stopped again.
 //
 // Rewrite fails while the hosts differ in the type of their state or the number of alarms, as during a rollout,
-// and while a replica cannot be reached. It continues after a key whose state or document is refused, and finally
+// and while an instance cannot be reached. It continues after a key whose state or document is refused, and finally
 // returns an error that wraps [ErrIncomplete]. Invalid options are reported with [ErrConfig].
 // The result is valid after any error.
 func (a Admin) Rewrite(ctx context.Context, kind string, o RewriteOptions) (Rewritten, error) {

@@ -29,16 +29,16 @@ const (
 	longestChore = 3 * time.Second
 	choreBacklog = 12 * time.Second // the work that waits for a key at the beginning
 
-	// slowCall is longer than a key rests between the jobs of separated replicas.
+	// slowCall is longer than a key rests between the jobs of separated instances.
 	slowCall = 600 * time.Millisecond
 
 	// maxSlowRuns bounds the runs of a slow call that keeps losing to other calls, and so must back off.
 	maxSlowRuns = 8
 
-	// maxStop is the time in which a replica finishes its handlers, hands over its keys and leaves.
+	// maxStop is the time in which an instance finishes its handlers, hands over its keys and leaves.
 	maxStop = longestChore + 12*time.Second
 
-	// A call waits for its key's running handler and for one more, and among separated replicas also for its turn.
+	// A call waits for its key's running handler and for one more, and among separated instances also for its turn.
 	replicaCallTimeout = 10 * time.Second
 
 	// maxGet limits Kind.Get, which waits for no handler. It is less than slowCall.
@@ -47,13 +47,13 @@ const (
 	// readReserve is the time before its deadline in which a handler's read may give up.
 	readReserve = 10 * time.Millisecond
 
-	// noticeTime is the time in which a replica notices a separated one that has started.
+	// noticeTime is the time in which an instance notices a separated one that has started.
 	noticeTime = 6 * time.Second
 )
 
 // A replicaShape is the network and the initial size of a service.
 type replicaShape struct {
-	network  string // "declared" is "separated" with Config.NoNetwork; with "undialable", some replicas can only dial out
+	network  string // "declared" is "separated" with Config.NoNetwork; with "undialable", some instances can only dial out
 	replicas int
 }
 
@@ -63,14 +63,14 @@ var replicaShapes = [...]replicaShape{
 	{"declared", 1}, {"undialable", 3}, {"declared", 3}, {"undialable", 1},
 }
 
-// The replicas of a service join, drain, are replaced and all stop, while their keys have backlogs, alarms and a
+// The instances of a service join, drain, are replaced and all stop, while their keys have backlogs, alarms and a
 // stream of new messages. Their handlers read entities of two kinds. Half of the services run on a platform whose
-// replicas cannot reach each other. Nothing fails, so each call, message and alarm must run once, and no call may
+// instances cannot reach each other. Nothing fails, so each call, message and alarm must run once, and no call may
 // fail or starve.
 //
 // The manual states three limits, which [runLedger] recognizes: an update of a key that has just moved, the
-// time in which a lone replica notices a separated one, and calls that overlap with a write of a separated
-// replica. A slow call can keep losing those, and then fails.
+// time in which a lone instance notices a separated one, and calls that overlap with a write of a separated
+// instance. A slow call can keep losing those, and then fails.
 func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](uint64(len(replicaShapes)), 200, 1000))
 	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 {
@@ -97,7 +97,7 @@ func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	reportCounts(t, totals)
 }
 
-// Two replicas that cannot be dialed lose their relay, and declare each other down while both run.
+// Two instances that cannot be dialed lose their relay, and declare each other down while both run.
 func TestUndialableReplicasRunEachHandlerOnceWithoutTheirRelay(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		s := newReplicaSchedule(t, 1, "connected")
@@ -140,7 +140,7 @@ type choreList struct {
 	Touches int
 }
 
-// A replicaSchedule runs a service whose replicas find each other through their store.
+// A replicaSchedule runs a service whose instances find each other through their store.
 type replicaSchedule struct {
 	t       *testing.T
 	rand    *rand.Rand // only for the test's goroutine
@@ -148,9 +148,9 @@ type replicaSchedule struct {
 	shape   string // see replicaShape.network
 	store   *faultyStore
 	path    queuePath
-	reads   bool // the replicas also host tariffs, and their handlers read other entities
+	reads   bool // the instances also host tariffs, and their handlers read other entities
 	runs    *runLedger
-	started int            // replicas
+	started int            // instances
 	load    sync.WaitGroup // the callers
 	drains  sync.WaitGroup
 	batches atomic.Int64 // that endless alarms have begun
@@ -189,7 +189,7 @@ func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSched
 			r.Close()
 		}
 		s.network.Close()
-		elapse(3 * time.Minute) // lets the timers of the replicas end
+		elapse(3 * time.Minute) // lets the timers of the instances end
 		if t.Failed() {
 			t.Log(strings.Join(s.log, "\n"))
 		}
@@ -239,7 +239,7 @@ func (s *replicaSchedule) run(replicas int) {
 	s.checkCommits()
 }
 
-// callBusyKey updates a key that has other callers. Among separated replicas a slow call may keep losing to
+// callBusyKey updates a key that has other callers. Among separated instances a slow call may keep losing to
 // them, but must then back off, and name that cause. No other call may fail.
 func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Cluster, key string, work time.Duration) error {
 	s.checkGet(node, key)
@@ -266,7 +266,7 @@ func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Clus
 	return nil
 }
 
-// checkGet checks that Kind.Get promptly observes the calls that any replica has acknowledged.
+// checkGet checks that Kind.Get promptly observes the calls that any instance has acknowledged.
 func (s *replicaSchedule) checkGet(node *membership.Cluster, key string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), maxGet)
 	defer cancel()
@@ -278,7 +278,7 @@ func (s *replicaSchedule) checkGet(node *membership.Cluster, key string) {
 	}
 }
 
-// restartAll stops all replicas, at once or in quick succession, and then starts as many.
+// restartAll stops all instances, at once or in quick succession, and then starts as many.
 func (s *replicaSchedule) restartAll() {
 	old := s.replicas()
 	gap := []time.Duration{0, 0, 5 * time.Millisecond, time.Second}[s.rand.IntN(4)]
@@ -301,7 +301,7 @@ func (s *replicaSchedule) restartAll() {
 // pause waits for a random time, during which the backlogs keep running.
 func (s *replicaSchedule) pause() { elapse(time.Duration(s.rand.IntN(3000)) * time.Millisecond) }
 
-// change starts or drains a replica. At least one always serves.
+// change starts or drains an instance. At least one always serves.
 func (s *replicaSchedule) change() {
 	n := len(s.replicas())
 	if n == 1 || n < maxReplicas && s.rand.IntN(2) == 0 {
@@ -311,7 +311,7 @@ func (s *replicaSchedule) change() {
 	}
 }
 
-// rollOut replaces all replicas, either one at a time or all at once.
+// rollOut replaces all instances, either one at a time or all at once.
 func (s *replicaSchedule) rollOut() {
 	old := s.replicas()
 	step := []int{1, len(old)}[s.rand.IntN(2)]
@@ -330,7 +330,7 @@ func (s *replicaSchedule) rollOut() {
 func (s *replicaSchedule) join() {
 	s.started++
 	r := &scheduledReplica{host: fmt.Sprint("h", s.started)}
-	// A replica that can dial none of the others is separated until one of them dials it.
+	// An instance that can dial none of the others is separated until one of them dials it.
 	canJoin := slices.ContainsFunc(s.replicas(), func(other *scheduledReplica) bool { return !other.undialable })
 	r.undialable = s.shape == "undialable" && canJoin && s.rand.IntN(3) > 0
 	if r.undialable {
@@ -364,7 +364,7 @@ func (s *replicaSchedule) join() {
 	s.update(func() { s.serving = append(s.serving, r) })
 }
 
-// drain takes a replica out of the load balancer, and stops it in the background once its calls have ended.
+// drain takes an instance out of the load balancer, and stops it in the background once its calls have ended.
 func (s *replicaSchedule) drain(r *scheduledReplica) {
 	s.update(func() {
 		s.serving = slices.DeleteFunc(s.serving, func(other *scheduledReplica) bool { return other == r })
@@ -500,7 +500,7 @@ func (s *replicaSchedule) addBacklog(key string) {
 	}
 }
 
-// keepCalling starts calls through random replicas, at most the given time apart, until running ends.
+// keepCalling starts calls through random instances, at most the given time apart, until running ends.
 // Each call must succeed.
 func (s *replicaSchedule) keepCalling(running context.Context, gap time.Duration, call func(context.Context, *membership.Cluster, *rand.Rand) error) {
 	r := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
@@ -513,7 +513,7 @@ func (s *replicaSchedule) keepCalling(running context.Context, gap time.Duration
 					via.calls.Add(1)
 				}
 			})
-			if via == nil { // all replicas have stopped
+			if via == nil { // all instances have stopped
 				continue
 			}
 			choices := rand.New(rand.NewPCG(r.Uint64(), 0))

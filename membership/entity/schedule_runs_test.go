@@ -29,8 +29,8 @@ const (
 	causeMove     rerunCause = "move"     // an update of a key that has just moved
 	causeStall    rerunCause = "stall"    // of the link over which the previous owner of a key would learn of its move
 	causeLate     rerunCause = "late"     // the previous owner of a key has not learned of its move within moveNotice
-	causeNewcomer rerunCause = "newcomer" // a lone replica has not yet noticed a separated one
-	causeOverlap  rerunCause = "overlap"  // a separated replica has written the key during a call
+	causeNewcomer rerunCause = "newcomer" // a lone instance has not yet noticed a separated one
+	causeOverlap  rerunCause = "overlap"  // a separated instance has written the key during a call
 	causeRestore  rerunCause = "restore"  // of a backup
 	causeDrop     rerunCause = "drop"     // of a running message, which fails its commit
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// separatedHosts returns the number of replicas that host a kind outside the node's ring. One that
+// separatedHosts returns the number of instances that host a kind outside the node's ring. One that
 // has died counts until its entry expires, because it looks like one that is cut off.
 func separatedHosts(c *membership.Cluster, kind string) (n int) {
 	for _, r := range c.Separated() {

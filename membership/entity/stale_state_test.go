@@ -68,7 +68,7 @@ func TestLastReplicaDoubtsTheStatesOfItsSeparation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSeparated(t, entity.Kind[account]{Idle: 5 * time.Second}, func(t *testing.T, b *bank) {
 				b.updateThroughAll("k", 3, 100*time.Millisecond)
-				sibling.Of(b.Node("n1")).ReportRegistry(nil, nil) // the other replicas have deregistered
+				sibling.Of(b.Node("n1")).ReportRegistry(nil, nil) // the other instances have deregistered
 				elapse(gap)
 
 				var j journal

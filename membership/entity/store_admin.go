@@ -28,7 +28,7 @@ type StoreAdmin struct {
 
 var errNilStore = fmt.Errorf("%w: nil Store", ErrConfig)
 
-// Stats returns the kinds that have rows in the queue, a registered replica or a pause, sorted by name.
+// Stats returns the kinds that have rows in the queue, a registered instance or a pause, sorted by name.
 // It sets Kind, Store, Paused, Replicas, NoRequestTable, and the fields that describe the queue.
 func (a StoreAdmin) Stats(ctx context.Context) ([]Stats, error) {
 	kinds, err := a.kinds(ctx)
@@ -51,7 +51,7 @@ func (a StoreAdmin) Get(ctx context.Context, kind, key string) (Snapshot, error)
 }
 
 // Erase is like [Admin.Erase]. A running host cannot commit the state that it still has. Erase can take a second,
-// after which no replica of package service starts a message or an alarm from that state. Their calls stop getting
+// after which no instance of package service starts a message or an alarm from that state. Their calls stop getting
 // it within 5 seconds. Any other host may pass it to the key's next handler, and to those of Peek for 2 seconds.
 // It stops the key's messages as [StoreAdmin.Drop] does.
 // The error wraps [ErrIncomplete] if updates of the key overtake the erasure until ctx ends.
@@ -126,7 +126,7 @@ func (a StoreAdmin) RetryAll(ctx context.Context, kind string) (int, error) {
 	return r.Count, err
 }
 
-// Drop is like [Admin.Drop]. It can take a second, after which no replica of package service starts the handler.
+// Drop is like [Admin.Drop]. It can take a second, after which no instance of package service starts the handler.
 // Any other host that has already taken the row may still start it, unless the kind is paused. The handler of a
 // message then cannot commit. Neither can that of an alarm which is still running, so its batches end.
 func (a StoreAdmin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
@@ -141,7 +141,7 @@ func (a StoreAdmin) DropMessages(ctx context.Context, kind, key string) (int, er
 	return r.Count, err
 }
 
-// Pause is like [Admin.Pause]. It takes a second, after which no replica of package service starts a handler.
+// Pause is like [Admin.Pause]. It takes a second, after which no instance of package service starts a handler.
 func (a StoreAdmin) Pause(ctx context.Context, kind string) error {
 	if _, err := a.do(ctx, admin.PauseEvent, admin.Request{Kind: kind}); err != nil {
 		return err
@@ -203,7 +203,7 @@ func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
 	return s, err
 }
 
-// replicas counts the registered replicas that host a kind. Some may have died.
+// replicas counts the registered instances that host a kind. Some may have died.
 func (a StoreAdmin) replicas(ctx context.Context, kind string) (n int, _ error) {
 	entries, err := a.registry(ctx)
 	for _, e := range entries {

@@ -128,7 +128,7 @@ func TestStoreAdminErasesAKeyOfAStoreWithoutAQueue(t *testing.T) {
 	}
 }
 
-// The replica has taken the message, which waits behind a long call of its key.
+// The instance has taken the message, which waits behind a long call of its key.
 func TestStoreAdminStopsAMessageThatAReplicaHasTaken(t *testing.T) {
 	const kind = "chore"
 	for name, remove := range map[string]func(context.Context, entity.StoreAdmin, entity.Pending) (any, error){
@@ -208,7 +208,7 @@ func TestStoreAdminDropEndsTheBatchesOfAnAlarm(t *testing.T) {
 	}
 }
 
-// A replica takes any change of the pause for a recall, and an idle one notices it only with its next message.
+// An instance takes any change of the pause for a recall, and an idle one notices it only with its next message.
 func TestRecallDelaysNoNewMessage(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		s := newReplicaSchedule(t, 1, "connected")

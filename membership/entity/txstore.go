@@ -44,7 +44,7 @@ type TxStore interface {
 }
 
 // A VersionFetcher is a [TxStore] that can read the version of a key without its state. A host needs no
-// more to answer a [View] of an active key, and a replica calls it once a second for each watched key.
+// more to answer a [View] of an active key, and an instance of service.Start calls it once a second for each watched key.
 // The stores of this module implement it.
 //
 // Hosts ignore the method on a type that embeds a VersionFetcher, because it would bypass that type's

@@ -28,21 +28,21 @@ const (
 	dialBackRounds = 3
 )
 
-// A dialBack finds out whether the other replicas can dial this one, and announces that in the node's
-// metadata. A replica behind NAT can join and call the others, but must not take their keys. It is safe
+// A dialBack finds out whether the other instances can dial this one, and announces that in the node's
+// metadata. An instance behind NAT can join and call the others, but must not take their keys. It is safe
 // for concurrent use.
 type dialBack struct {
 	node         *membership.Cluster
 	registration *registration
 
 	mu     sync.Mutex
-	dialed map[string]bool // the last reply of each registered replica
+	dialed map[string]bool // the last reply of each registered instance
 
 	announcing chan struct{} // a lock, held while the metadata changes
 	undialable atomic.Bool   // as announced
 }
 
-// startDialBack starts to answer the other replicas, until the node closes.
+// startDialBack starts to answer the other instances, until the node closes.
 func startDialBack(node *membership.Cluster, r *registration) (*dialBack, error) {
 	d := &dialBack{node: node, registration: r, dialed: make(map[string]bool), announcing: make(chan struct{}, 1)}
 	server, err := genserver.Start(node.Kernel(), replicaServer, func(_ context.Context, s *genserver.Server) error {
@@ -118,7 +118,7 @@ func (d *dialBack) warn(refusers []string) {
 	d.node.Logger().Warn(fault+networkAdvice, "addr", d.node.Addr(), "from", refusers)
 }
 
-// needsAnswer reports whether a member has a direct link, and has not yet dialed this replica. Without
+// needsAnswer reports whether a member has a direct link, and has not yet dialed this instance. Without
 // such a link neither can dial the other, which does not show whose fault that is.
 func (d *dialBack) needsAnswer(id string) bool {
 	link, _ := d.node.Kernel().Peer(id)
@@ -127,8 +127,8 @@ func (d *dialBack) needsAnswer(id string) bool {
 	return id != d.node.ID() && link.Connected && link.Via == "" && !d.dialed[id]
 }
 
-// ask has a connected replica dial this one, and records the result. A request that fails, as at a
-// replica of an earlier release, changes nothing.
+// ask has a connected instance dial this one, and records the result. A request that fails, as at an
+// instance of an earlier release, changes nothing.
 func (d *dialBack) ask(ctx context.Context, id string) {
 	asking, cancel := context.WithTimeout(ctx, dialBackWait)
 	defer cancel()
@@ -142,8 +142,8 @@ func (d *dialBack) ask(ctx context.Context, id string) {
 	d.mu.Unlock()
 }
 
-// announce updates the node's metadata, and returns the replicas that cannot dial this one. The last
-// result stands while no replica that has replied is registered.
+// announce updates the node's metadata, and returns the instances that cannot dial this one. The last
+// result stands while no instance that has replied is registered.
 //
 // A join can overlap with a round. The lock covers both the count and the write, or an older count could
 // overwrite a newer one in the metadata.
@@ -165,7 +165,7 @@ func (d *dialBack) announce(ctx context.Context) (refusers []string) {
 	return refusers
 }
 
-// isUndialable reports whether failed dials are the fault of their target. If a single replica fails
+// isUndialable reports whether failed dials are the fault of their target. If a single instance fails
 // where another succeeds, the likelier cause is that it cannot dial out. Blaming its targets would give
 // it every key.
 func isUndialable(refusals, replies int) bool {
@@ -175,7 +175,7 @@ func isUndialable(refusals, replies int) bool {
 	return refusals > 1
 }
 
-// tally forgets the replicas that are no longer registered. It returns the sorted IDs of those that cannot
+// tally forgets the instances that are no longer registered. It returns the sorted IDs of those that cannot
 // dial this one, and the number of all replies.
 func (d *dialBack) tally() (refusers []string, replies int) {
 	d.mu.Lock()

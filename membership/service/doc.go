@@ -29,9 +29,9 @@
 //
 // # Entities in a database
 //
-// [Start] runs a node and its entities inside your own server. The processes that share a
-// database form a cluster. Here db is an *sql.DB, carts is an [entity.Kind], and add is one of
-// its methods:
+// [Start] runs a node and its entities inside your own server. Each such process is an instance,
+// which some names and log messages call a replica. The instances that share a database form a
+// cluster. Here db is an *sql.DB, carts is an [entity.Kind], and add is one of its methods:
 //
 //	store := service.NewStore(func(ctx context.Context) (entity.Store, error) {
 //		return pgstore.NewTx(ctx, db, pgstore.Config{}) // or sqlitestore.New, or mysqlstore.New

@@ -51,7 +51,7 @@ func ExampleRun() {
 	// Output: hello, Ada <nil>
 }
 
-// A replica continues from the states that an earlier one has committed to the same store.
+// An instance continues from the states that an earlier one has committed to the same store.
 func ExampleStart() {
 	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
 	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
@@ -69,7 +69,7 @@ func ExampleStart() {
 	for range 2 {
 		app, err := service.Start(ctx, store, service.Config{
 			Kinds: []service.Kind{service.HostWithStore(counters, store)},
-			Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept replicas on other machines
+			Node:  membership.Config{Addr: "127.0.0.1:0"}, // omit this to accept instances on other machines
 		})
 		if err != nil {
 			log.Fatal(err)

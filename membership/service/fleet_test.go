@@ -79,7 +79,7 @@ type replica struct {
 	config service.Config
 }
 
-// A fleet is the replicas of one database. They host the counters "x" unless change says otherwise.
+// A fleet is the instances of one database. They host the counters "x" unless change says otherwise.
 type fleet struct {
 	*world
 	name   string
@@ -149,7 +149,7 @@ func (w firewall) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return w.Network.Dial(ctx, addr)
 }
 
-// next prepares a replica on a new host.
+// next prepares an instance on a new host.
 func (f *fleet) next() *replica {
 	r := &replica{host: fmt.Sprint(f.name, f.hosts), db: &dbConn{Memory: f.db}}
 	f.hosts++
@@ -171,7 +171,7 @@ func (r *replica) start() (err error) {
 	return err
 }
 
-// start starts n replicas at once.
+// start starts n instances at once.
 func (f *fleet) start(n int) (started []*replica) {
 	f.Helper()
 	var all sync.WaitGroup
@@ -193,7 +193,7 @@ func (f *fleet) start(n int) (started []*replica) {
 	return started
 }
 
-// startWith starts a replica that hosts counters of the given kinds.
+// startWith starts an instance that hosts counters of the given kinds.
 func (f *fleet) startWith(kinds ...string) *replica {
 	f.Helper()
 	return f.launch(func(c *service.Config) {
@@ -204,14 +204,14 @@ func (f *fleet) startWith(kinds ...string) *replica {
 	})
 }
 
-// startUndialable is like startWith for a replica that can only dial out.
+// startUndialable is like startWith for an instance that can only dial out.
 func (f *fleet) startUndialable(kinds ...string) *replica {
 	f.Helper()
 	f.undialable.Store(fmt.Sprint(f.name, f.hosts), true)
 	return f.startWith(kinds...)
 }
 
-// launch starts one replica with a change of its configuration.
+// launch starts one instance with a change of its configuration.
 func (f *fleet) launch(change func(*service.Config)) *replica {
 	f.Helper()
 	r := f.next()
@@ -221,7 +221,7 @@ func (f *fleet) launch(change func(*service.Config)) *replica {
 	return r
 }
 
-// startClient starts a client, which is not one of the live replicas. It stops with the test at the latest.
+// startClient starts a client, which is not one of the live instances. It stops with the test at the latest.
 func (f *fleet) startClient() *replica {
 	f.Helper()
 	client := f.next()
@@ -242,7 +242,7 @@ func (f *fleet) stop(r *replica) {
 	f.must(r.Close())
 }
 
-// kill crashes replicas. Their addresses refuse connections.
+// kill crashes instances. Their addresses refuse connections.
 func (f *fleet) kill(replicas ...*replica) {
 	for _, r := range replicas {
 		r.db.down.Store(true)
@@ -276,7 +276,7 @@ func setOutage(replicas []*replica, down bool) {
 	}
 }
 
-// record returns the stored list of replicas.
+// record returns the stored list of instances.
 func (f *fleet) record() roster.Record {
 	data, _, err := f.db.Load(f.Context(), roster.Kind, roster.Key)
 	f.must(err)
@@ -293,7 +293,7 @@ func (f *fleet) restore(r roster.Record) {
 	}
 }
 
-// settle checks that the record and every ring come to list exactly the live replicas, which then serve.
+// settle checks that the record and every ring come to list exactly the live instances, which then serve.
 func (f *fleet) settle(within time.Duration) {
 	f.Helper()
 	differs := func(r *replica) bool {
@@ -311,7 +311,7 @@ func (f *fleet) settle(within time.Duration) {
 	f.serves()
 }
 
-// serves increments a counter through each replica, and checks its total.
+// serves increments a counter through each instance, and checks its total.
 func (f *fleet) serves() {
 	f.Helper()
 	for _, r := range f.live {

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Guest is a temporary key with which an operator's tool connects to the replicas of [Start]. It
+// A Guest is a temporary key with which an operator's tool connects to the instances of [Start]. It
 // is safe for concurrent use.
 type Guest struct {
 	registration *registration
@@ -54,7 +54,7 @@ func (g *Guest) Keys() *transport.Keys {
 	return &transport.Keys{Private: g.registration.private, Verify: g.registration.verify}
 }
 
-// Replicas returns the registered replicas as of the last renewal, in order of arrival. Some may have
+// Replicas returns the registered instances as of the last renewal, in order of arrival. Some may have
 // died, so dial them concurrently. Replica.Unreachable is not set.
 func (g *Guest) Replicas() []membership.Replica {
 	return replicasOf(*g.registration.latest.Load(), nil)
@@ -63,7 +63,7 @@ func (g *Guest) Replicas() []membership.Replica {
 // NoNetwork returns the IDs of those of [Guest.Replicas] that have set Config.NoNetwork.
 func (g *Guest) NoNetwork() []string { return g.registration.latest.Load().NoNetwork() }
 
-// Running returns the IDs of the replicas that renew their registration during the call, which needs no
+// Running returns the IDs of the instances that renew their registration during the call, which needs no
 // connection to them. It takes up to 7 s. If the store fails, the error wraps [entity.ErrStore].
 func (g *Guest) Running(ctx context.Context) ([]string, error) {
 	deadline := time.Now().Add(beatInterval + briefWait)
@@ -86,7 +86,7 @@ func (g *Guest) Running(ctx context.Context) ([]string, error) {
 	return nil, fmt.Errorf("service: %w", err)
 }
 
-// Close deletes the key, which the replicas notice within 6 s. It closes no connection.
+// Close deletes the key, which the instances notice within 6 s. It closes no connection.
 func (g *Guest) Close() error {
 	g.stop()
 	<-g.stopped

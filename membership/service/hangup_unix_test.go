@@ -24,7 +24,7 @@ func (f lineFunc) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A deployment that has switched to replicas may still send the signal that reloaded its cookie.
+// A deployment that has switched to instances may still send the signal that reloaded its cookie.
 func TestReplicaSurvivesHangup(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()

@@ -33,7 +33,7 @@ type shop struct {
 }
 
 // Processes and clients start, stop and are replaced, alone and together, while jobs run. Each job must run
-// once. With undialable replicas the log rightly has warnings about the network, but no others.
+// once. With undialable instances the log rightly has warnings about the network, but no others.
 func TestHealthyServiceLogsNoWarning(t *testing.T) {
 	links := []string{"connected", "no network", "undialable"}
 	for seed := range testenv.Size[uint64](6, 150, 900) {

@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// active returns the number of a replica's active entities.
+// active returns the number of an instance's active entities.
 func (r *replica) active() (n int) {
 	for _, kind := range r.Node().Entities() {
 		n += kind.Active
@@ -94,7 +94,7 @@ func TestNoNetworkFromTheEnvironment(t *testing.T) {
 	})
 }
 
-// Two undialable replicas cannot connect to each other, and a client can connect to neither.
+// Two undialable instances cannot connect to each other, and a client can connect to neither.
 func TestUndialableReplicasFailNoCall(t *testing.T) {
 	for _, tt := range []struct {
 		name                 string
@@ -190,7 +190,7 @@ func TestReplicaThatCannotDialOutDoesNotGetAllKeys(t *testing.T) {
 			f.servesAllKeys(oldest.Node())
 			f.servesAllKeys(f.startClient().Node())
 
-			// The IDs are random, so a replica's share of a few keys may be empty.
+			// The IDs are random, so an instance's share of a few keys may be empty.
 			shares := make(map[string]int)
 			for key := range servedKeys {
 				shares[oldest.Node().Owner(fmt.Sprint(key))]++

@@ -368,7 +368,7 @@ func TestLastMemberSendsToItsReplacementFromOnStop(t *testing.T) {
 	})
 }
 
-// In a sparse mesh, the handlers need new links after the replica has left.
+// In a sparse mesh, the handlers need new links after the instance has left.
 func TestReplicaCallsEntitiesAfterItHasLeft(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		var finished atomic.Int32

@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/service"
 )
 
-// The running replicas learn of a newcomer only at their next heartbeat, and never of one that has stopped by then.
+// The running instances learn of a newcomer only at their next heartbeat, and never of one that has stopped by then.
 func TestWatchShowsTheUpdatesOfASeparatedNewcomer(t *testing.T) {
 	total := entity.View[struct{}, int]{Kind: "x", Name: "total"}
 	read := entity.HandleView(total, func(_ context.Context, n *int, _ struct{}) (int, error) { return *n, nil })
@@ -36,7 +36,7 @@ func TestWatchShowsTheUpdatesOfASeparatedNewcomer(t *testing.T) {
 				}
 
 				for round := range 6 {
-					f.pass(11300 * time.Millisecond) // the replicas forget the last newcomer, and their timers shift
+					f.pass(11300 * time.Millisecond) // the instances forget the last newcomer, and their timers shift
 					newcomer := f.launch(func(c *service.Config) { c.NoNetwork = true })
 					want, err := add("x").Call(f.Context(), newcomer.Node(), "k", 1)
 					f.must(err)

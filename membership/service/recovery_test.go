@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// callWithin increments a counter through a replica, with a deadline.
+// callWithin increments a counter through an instance, with a deadline.
 func (r *replica) callWithin(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -22,7 +22,7 @@ func (r *replica) callWithin(limit time.Duration) error {
 	return err
 }
 
-// await returns as soon as a replica has learned of an event.
+// await returns as soon as an instance has learned of an event.
 func (f *fleet) await(event string, learned func() bool) {
 	f.Helper()
 	for began := time.Now(); !learned(); f.pass(5 * time.Millisecond) {

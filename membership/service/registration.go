@@ -27,7 +27,7 @@ const (
 
 var errUnregistered = errors.New("the peer is not registered in this database")
 
-// A registration is one process's key, and its access to the record of the replicas. It is safe for
+// A registration is one process's key, and its access to the record of the instances. It is safe for
 // concurrent use.
 type registration struct {
 	store   entity.Store
@@ -102,7 +102,7 @@ func (r *registration) unregister() error {
 	return err
 }
 
-// addrs returns the addresses of the replicas, in order of arrival.
+// addrs returns the addresses of the instances, in order of arrival.
 func (r *registration) addrs() (addrs []string) {
 	for _, e := range r.latest.Load().Entries {
 		if e.Addr != "" {
@@ -114,7 +114,7 @@ func (r *registration) addrs() (addrs []string) {
 
 // verify returns nil if the record has a key, and errUnregistered if it certainly lacks it.
 //
-// A new replica registers and connects at once, so the cached record usually lacks its key, and verify
+// A new instance registers and connects at once, so the cached record usually lacks its key, and verify
 // reads the store. Anyone can present an unknown key, so handshakes share those reads, which are
 // lookupInterval apart. A read that was already in flight when the peer connected may have missed its
 // entry. Only one that began afterward can reject the peer.

@@ -182,7 +182,7 @@ func TestReplicasHealAfterRandomFaults(t *testing.T) {
 	}
 }
 
-// disturb takes one random step, which leaves at least one replica running.
+// disturb takes one random step, which leaves at least one instance running.
 func (f *fleet) disturb(rng *rand.Rand, backup roster.Record) {
 	all := slices.Clone(f.live)
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })

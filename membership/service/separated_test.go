@@ -15,7 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A workshop is three replicas whose counters "x" take 10 ms for each run.
+// A workshop is three instances whose counters "x" take 10 ms for each run.
 type workshop struct {
 	*fleet
 	runs atomic.Int64
@@ -35,7 +35,7 @@ func (s *slowPauses) Fetch(ctx context.Context, kind, key string) (entity.Record
 	return r, err
 }
 
-// inEachNetwork runs a test with all, some and none of the paths between the replicas.
+// inEachNetwork runs a test with all, some and none of the paths between the instances.
 func inEachNetwork(t *testing.T, maxRate float64, test func(w *workshop, separated bool)) {
 	inEachNetworkWith(t, maxRate, func(db *storetest.Memory) entity.Store { return db }, test)
 }
@@ -126,7 +126,7 @@ func TestSlowReadDoesNotOutlastAPause(t *testing.T) {
 			w.Errorf("%d handlers started during a pause", got)
 		}
 
-		// If every read is slow, only replicas that a request would reach can go on.
+		// If every read is slow, only instances that a request would reach can go on.
 		w.must(admin.Resume(w.Context(), "x"))
 		stalled := w.runsIn(30*time.Second) == 0
 		warned := strings.Contains(w.warnings(), "too slow")

@@ -154,7 +154,7 @@ func (s *settings) addr() string {
 	return net.JoinHostPort(cmp.Or(host, loopback), cmp.Or(port, defaultPort))
 }
 
-// replicaAddrs returns the addresses that a replica tries to listen on, and completes c.Advertise.
+// replicaAddrs returns the addresses that an instance tries to listen on, and completes c.Advertise.
 func (s *settings) replicaAddrs(c *membership.Config, defaultHost func() string) []string {
 	c.Advertise = cmp.Or(c.Advertise, value(s, "advertise", "", nodeconf.Advertise))
 	host, port := s.hostPort()

@@ -109,7 +109,7 @@ func TestSeparatedReplicaRunsAViewOnce(t *testing.T) {
 	})
 }
 
-// The first replica takes no turns at a key until its next beat shows it the others.
+// The first instance takes no turns at a key until its next beat shows it the others.
 func TestReplicasThatHaveJustStartedRunEachJobOnce(t *testing.T) {
 	const keys, jobs = 10, 60
 	for range 10 { // the times of the beats are random

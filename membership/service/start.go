@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// An App is a running replica. [Start] returns one. It is safe for concurrent use.
+// An App is a running instance. [Start] returns one. It is safe for concurrent use.
 type App struct {
 	service *service
 	stop    context.CancelCauseFunc
@@ -76,7 +76,7 @@ func (a *App) Node() *membership.Cluster { return a.service.node }
 //	mux.Handle("/cluster/", app)
 //
 // The page and the metrics are closed unless Config.Token is set. If a host or the node stops by
-// itself, or an operator removes the replica, the App logs that and shuts down. Both probes then fail.
+// itself, or an operator removes the instance, the App logs that and shuts down. Both probes then fail.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-a.stopped:
@@ -92,7 +92,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.service.web.ServeHTTP(w, r)
 }
 
-// Close lets the running handlers finish, hands the keys to the other replicas, and leaves the
+// Close lets the running handlers finish, hands the keys to the other instances, and leaves the
 // cluster, by the steps and with the errors of [Run]. Close the database only afterward. Further
 // calls return the same error.
 func (a *App) Close() error {

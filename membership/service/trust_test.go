@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// askFirst connects to the first replica with the credentials of c, and requests its state.
+// askFirst connects to the first instance with the credentials of c, and requests its state.
 func (f *fleet) askFirst(c transport.Config) error {
 	c.ID, c.Network, c.Role = "tool", f.client, transport.RoleAdmin
 	k, err := transport.Start(f.Context(), c)

@@ -48,7 +48,7 @@ var eventLines = map[string]EventLine{
 // LineOf returns the line of a kind of event. That of an unknown kind has the level Info, and no message.
 func LineOf(kind string) EventLine { return eventLines[kind] }
 
-// ForReplica rewrites the description of a member that is down for a replica of a store, whose operator has
+// ForReplica rewrites the description of a member that is down for an instance of a store, whose operator has
 // nothing to do.
 func ForReplica(text string) string {
 	return strings.Replace(text, "stays in the ring", "is evicted unless it still uses the database", 1)

@@ -10,12 +10,12 @@ const (
 	// would otherwise keep its key for as long as it answers, through any restart of the others.
 	revokeAfter = 60
 
-	// unreachableAfter is the number of renewals that prove a replica to be running apart. One may
+	// unreachableAfter is the number of renewals that prove an instance to be running apart. One may
 	// precede its death, or its first meeting.
 	unreachableAfter = 2
 )
 
-// A History summarizes the records that one replica has committed in a row, by ID. A failed beat
+// A History summarizes the records that one instance has committed in a row, by ID. A failed beat
 // must reset it to nil, because the others may have been unable to write too.
 type History map[string]sighting
 
@@ -56,7 +56,7 @@ func (h History) DeleteExpired(r *Record, live func(id string) bool) {
 	})
 }
 
-// Unreachable reports whether a replica keeps writing the store without being a live member.
+// Unreachable reports whether an instance keeps writing the store without being a live member.
 func (h History) Unreachable(id string) bool {
 	s := h[id]
 	return s.apart >= unreachableAfter && s.silent < ExpireAfter/2

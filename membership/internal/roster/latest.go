@@ -10,7 +10,7 @@ type Latest = atomic.Pointer[Record]
 
 type latestKey struct{}
 
-// NewContext returns a context by which a replica shares its readings with the hosts that it starts.
+// NewContext returns a context by which an instance shares its readings with the hosts that it starts.
 func NewContext(ctx context.Context, l *Latest) context.Context {
 	return context.WithValue(ctx, latestKey{}, l)
 }

@@ -18,7 +18,7 @@ const (
 // to delete one.
 const MaxEntries = 128
 
-// An Entry describes one process. Only that process changes it, but any replica may delete it once it has expired.
+// An Entry describes one process. Only that process changes it, but any instance may delete it once it has expired.
 type Entry struct {
 	ID    string            `json:"id"`
 	Addr  string            `json:"addr,omitempty"` // empty unless it is to be a member
@@ -101,8 +101,8 @@ func (r Record) HasNoHosts(id string) bool {
 	return i >= 0 && r.Entries[i].NoHosts
 }
 
-// IsSole reports whether a replica has a kind that no other may host. If it lists none yet, IsSole reports
-// whether no other replica has hosts.
+// IsSole reports whether an instance has a kind that no other may host. If it lists none yet, IsSole reports
+// whether no other instance has hosts.
 func (r Record) IsSole(e Entry) bool {
 	unshared := func(kind string) bool {
 		return !slices.ContainsFunc(r.Entries, func(other Entry) bool { return other.ID != e.ID && other.mayHost(kind) })
@@ -113,14 +113,14 @@ func (r Record) IsSole(e Entry) bool {
 	return slices.ContainsFunc(e.Kinds, unshared)
 }
 
-// HasSoleHost reports whether a replica other than self may be running the jobs of a kind without taking turns.
+// HasSoleHost reports whether an instance other than self may be running the jobs of a kind without taking turns.
 func (r Record) HasSoleHost(kind, self string) bool {
 	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.ID != self && e.Sole && e.mayHost(kind) })
 }
 
 func (e Entry) hasHosts() bool { return e.Addr != "" && !e.NoHosts }
 
-// mayHost is true for every kind while the replica starts or drains.
+// mayHost is true for every kind while the instance starts or drains.
 func (e Entry) mayHost(kind string) bool {
 	return e.hasHosts() && (len(e.Kinds) == 0 || slices.Contains(e.Kinds, kind))
 }
@@ -135,7 +135,7 @@ func (r Record) HasKey(key ed25519.PublicKey) bool {
 	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.Key.Equal(key) })
 }
 
-// NoNetwork returns the IDs of the replicas that have declared that they have no network.
+// NoNetwork returns the IDs of the instances that have declared that they have no network.
 func (r Record) NoNetwork() (ids []string) {
 	for _, e := range r.Entries {
 		if e.NoNetwork {

@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// DatabaseFlags select the replicas of a database, in place of an address and a cookie.
+// DatabaseFlags select the instances of a database, in place of an address and a cookie.
 type DatabaseFlags struct{ URL, File, Table string }
 
 func (d *DatabaseFlags) define(f *pflag.FlagSet) {
@@ -81,11 +81,11 @@ func (e *Env) suggestDatabase(err error) error {
 	return fmt.Errorf("%w; for the replicas of a database, set CLUSTERLUCK_DATABASE: the command does not read DATABASE_URL", err)
 }
 
-// AnyReplica reports whether the command connects to whichever replica of its database answers.
+// AnyReplica reports whether the command connects to whichever instance of its database answers.
 func (e *Env) AnyReplica() bool {
 	from := e.Finder.Origins
 	rank := max(from["database"].Rank(), from["database-file"].Rank())
-	// A context may hold the address of another cluster, and a replica's environment only its port.
+	// A context may hold the address of another cluster, and an instance's environment only its port.
 	addressed := from["hostname"].Rank() >= max(rank, 1) || from["port"] == settings.FromCommandLine
 	return e.Target.Database.Given() && !addressed
 }
@@ -117,9 +117,9 @@ func (e *Env) guestTool(ctx context.Context) (client.Tool, error) {
 	return tool, err
 }
 
-// OrInStore calls ask, which uses [Env.Ask]. If that reaches no replica of the command's database, and so
+// OrInStore calls ask, which uses [Env.Ask]. If that reaches no instance of the command's database, and so
 // has sent nothing, it calls direct instead, with the context of [Env.DrainContext]. It also does so if ask
-// fails with one of the errors in unanswered. It dials no replica that has declared that it has no network.
+// fails with one of the errors in unanswered. It dials no instance that has declared that it has no network.
 func (e *Env) OrInStore(ctx context.Context, ask func() error, direct func(context.Context, *database.DB) error, unanswered ...error) error {
 	if !e.AnyReplica() {
 		return ask()

@@ -42,7 +42,7 @@ type Env struct {
 	Links *Links
 
 	observer      bool // the connection has the read-only role
-	storeSuffices bool // the running request needs no replica; see OrInStore
+	storeSuffices bool // the running request needs no instance; see OrInStore
 }
 
 // AddFlags defines the flags that all commands have.

@@ -124,7 +124,7 @@ func (c *Client) Close() { _ = c.tool.Close() }
 // Abort is like Close, but does not wait for pending casts or for the nodes.
 func (c *Client) Abort() { c.tool.Abort() }
 
-// Database returns the database of the node's replicas, or nil if the client has a cookie.
+// Database returns the database of the node's instances, or nil if the client has a cookie.
 func (c *Client) Database() *database.DB { return c.tool.Database }
 
 // Connected reports whether the connection is still open.

@@ -14,23 +14,23 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// ErrNoReplica reports that the command has no connection to any replica of its database.
+// ErrNoReplica reports that the command has no connection to any instance of its database.
 var ErrNoReplica = errors.New("no replica can be reached")
 
-// ErrNoNetwork reports that no replica was dialed, because all have declared that they have no network.
+// ErrNoNetwork reports that no instance was dialed, because all have declared that they have no network.
 var ErrNoNetwork = errors.New("the replicas have no network")
 
 // dialSpread is the time over which the attempts of DialReplica begin.
 const dialSpread = 250 * time.Millisecond
 
-// DialReplica connects to the first replica of the Tool's database that answers. The error wraps
+// DialReplica connects to the first instance of the Tool's database that answers. The error wraps
 // [ErrNoReplica], and names the addresses.
 func (t Tool) DialReplica(ctx context.Context) (*Client, error) {
 	networked, others := splitByNetwork(t.Database.Guest)
-	return t.dialFirst(ctx, append(networked, others...)) // a replica without a network knows only itself
+	return t.dialFirst(ctx, append(networked, others...)) // an instance without a network knows only itself
 }
 
-// DialNetworked is like [Tool.DialReplica], but omits the replicas that have declared that they have no network.
+// DialNetworked is like [Tool.DialReplica], but omits the instances that have declared that they have no network.
 // If all have, it returns [ErrNoNetwork].
 func (t Tool) DialNetworked(ctx context.Context) (*Client, error) {
 	networked, others := splitByNetwork(t.Database.Guest)
@@ -53,7 +53,7 @@ func (t Tool) dialFirst(ctx context.Context, replicas []membership.Replica) (*Cl
 	attempts := make(chan attempt, len(replicas))
 	for i, r := range replicas {
 		go func() {
-			// Each replica that is dialed reads the database, and the first usually answers.
+			// Each instance that is dialed reads the database, and the first usually answers.
 			err := cli.Wait(ctx, dialSpread*time.Duration(i)/time.Duration(len(replicas)))
 			var a attempt
 			if err == nil {

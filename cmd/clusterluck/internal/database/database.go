@@ -1,5 +1,5 @@
 // Package database opens the store of a service by its URL, and registers the command as a guest of its
-// replicas. It is the only package of the command that imports drivers. No error includes the URL.
+// instances. It is the only package of the command that imports drivers. No error includes the URL.
 package database
 
 import (

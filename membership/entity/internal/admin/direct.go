@@ -27,7 +27,7 @@ type Direct struct {
 	// CheckKind returns an error unless a kind exists.
 	CheckKind func(ctx context.Context, kind string) error
 
-	// HasReplicas reports whether any replica is registered.
+	// HasReplicas reports whether any instance is registered.
 	HasReplicas func(ctx context.Context) (bool, error)
 }
 

@@ -47,7 +47,7 @@ func mayBeTaken(r *store.Row) bool {
 //
 // An alarm that continues in batches is nearly always running, and the commit of each batch writes its row,
 // which undoes the drop. So endBatches makes that commit fail, and deletes the row again if the commit came
-// first. A replica may also hold a batch that has yet to start, and can start it until the recall ends. The
+// first. An instance may also hold a batch that has yet to start, and can start it until the recall ends. The
 // check is therefore repeated after the recall.
 func (d Direct) endBatches(ctx context.Context, kind string, alarm *store.Row) error {
 	var backoff flow.Backoff
@@ -115,9 +115,9 @@ func (d Direct) dropMessages(ctx context.Context, q Request) (int, error) {
 	return count, d.recall(ctx, q.Kind)
 }
 
-// recall follows the deletion of rows, and returns once no replica starts them any more.
+// recall follows the deletion of rows, and returns once no instance starts them any more.
 //
-// Every replica counts, whichever kinds it lists: it registers before its hosts start, but lists a kind only
+// Every instance counts, whichever kinds it lists: it registers before its hosts start, but lists a kind only
 // after that host has begun to deliver.
 func (d Direct) recall(ctx context.Context, kind string) error {
 	if has, err := d.HasReplicas(ctx); err == nil && !has {

@@ -32,7 +32,7 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 		}
 		err = e.attempt(ctx)
 	}
-	// A replica may still have the state or the rows. An empty record counts too, because an earlier erasure may
+	// An instance may still have the state or the rows. An empty record counts too, because an earlier erasure may
 	// have failed at this step.
 	if err == nil && e.existed && d.Queue != nil {
 		err = d.announceErasure(ctx, q.Kind)
@@ -43,8 +43,8 @@ func (d Direct) erase(ctx context.Context, q Request) (r Reply, _ error) {
 	return Reply{Count: e.count}, err
 }
 
-// announceErasure makes the replicas load the states of a kind again. The recall reaches their next jobs. Calls
-// read no pause, so the news for them travels in the record that each replica reads for its heartbeat.
+// announceErasure makes the instances load the states of a kind again. The recall reaches their next jobs. Calls
+// read no pause, so the news for them travels in the record that each instance reads for its heartbeat.
 func (d Direct) announceErasure(ctx context.Context, kind string) error {
 	var backoff flow.Backoff
 	err := d.countErasure(ctx, kind)

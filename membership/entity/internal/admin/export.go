@@ -216,7 +216,7 @@ func (r *Reply) noteKind(kind string) {
 	}
 }
 
-// toAllReplicas is like toAll, but fails if a replica outside the cluster may be running a handler.
+// toAllReplicas is like toAll, but fails if an instance outside the cluster may be running a handler.
 func (g *Gateway) toAllReplicas(ctx context.Context, event string, q Request) (Reply, error) {
 	if err := g.checkReplicas(q.Kind, func(membership.Replica) bool { return true }); err != nil {
 		return Reply{}, err

@@ -195,7 +195,7 @@ func (g *Gateway) toAllTwice(ctx context.Context, event string, q Request) (Repl
 	return r, nil
 }
 
-// checkSeparated returns an error that wraps ErrIncomplete if a replica hosts a kind outside the ring.
+// checkSeparated returns an error that wraps ErrIncomplete if an instance hosts a kind outside the ring.
 func (g *Gateway) checkSeparated(kind string) error {
 	for _, r := range g.cluster.Separated() {
 		if slices.Contains(r.Kinds, kind) {

@@ -157,8 +157,8 @@ func (g *Gateway) localHosts() map[string]*Host {
 // operator has typed.
 func (g *Gateway) router(kind string) *route.Router { return route.NewRouter(g.cluster, kind) }
 
-// checkReplicas returns an error if a replica hosts a kind without being a live member, so that no request
-// reaches it. It ignores the replicas for which counts reports false.
+// checkReplicas returns an error if an instance hosts a kind without being a live member, so that no request
+// reaches it. It ignores the instances for which counts reports false.
 func (g *Gateway) checkReplicas(kind string, counts func(membership.Replica) bool) error {
 	for _, r := range g.cluster.Separated() {
 		if slices.Contains(r.Kinds, kind) && counts(r) {

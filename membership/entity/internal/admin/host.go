@@ -310,7 +310,7 @@ func (h *Host) handleDropMessages(ctx context.Context, q Request) (r Reply, err 
 	return r, err
 }
 
-// recall follows the deletion of rows, and stops them at the replicas that the request cannot reach.
+// recall follows the deletion of rows, and stops them at the instances that the request cannot reach.
 func (h *Host) recall(ctx context.Context) error {
 	if h.Pause == nil { // without handlers, the kind runs no rows
 		return nil

@@ -12,7 +12,7 @@ import (
 func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Reply, error) {
 	q.At = time.Now().UnixMicro()
 	r, err := g.toAll(ctx, event, q)
-	if err != nil || g.cluster.State().Registered { // a replica reads the decision before it delivers
+	if err != nil || g.cluster.State().Registered { // an instance reads the decision before it delivers
 		return r, err
 	}
 	// A host that has started meanwhile may have missed the request, and read the previous decision.

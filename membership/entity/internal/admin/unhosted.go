@@ -27,7 +27,7 @@ var storeEvents = map[string]storeEvent{
 	PauseEvent: {stops: true}, DropEvent: {stops: true}, DropMessagesEvent: {stops: true}, EraseEvent: {stops: true},
 }
 
-// followsStore reports whether an event is complete without a host that is down. A replica reads a pause before
+// followsStore reports whether an event is complete without a host that is down. An instance reads a pause before
 // it delivers, which also shows a recall. The forwarder of a drop has its own rule.
 func (g *Gateway) followsStore(id, event, kind string) bool {
 	_, inStore := storeEvents[event]
@@ -68,7 +68,7 @@ func (g *Gateway) toStores(ctx context.Context, event string, q Request, partial
 }
 
 // checkDownHosts returns an error if a host that is only cut off could start a handler that the store no
-// longer allows. A replica cannot; see followsStore.
+// longer allows. An instance cannot; see followsStore.
 func (g *Gateway) checkDownHosts(kind string) error {
 	if g.cluster.State().Registered {
 		return nil

@@ -24,10 +24,10 @@ type Mode interface {
 	// Durable reports whether a state outlives its activation without the host's table.
 	Durable() bool
 
-	// Shared reports whether separated replicas can write the host's keys at any time.
+	// Shared reports whether separated instances can write the host's keys at any time.
 	Shared() bool
 
-	// MayBeShared is like Shared, and also expects a separated replica that the host has yet to
+	// MayBeShared is like Shared, and also expects a separated instance that the host has yet to
 	// notice.
 	MayBeShared() bool
 

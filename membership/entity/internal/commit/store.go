@@ -62,10 +62,10 @@ type InStore struct {
 
 // Writers is a host's knowledge of the processes that write its keys without telling it.
 type Writers interface {
-	// Separated reports whether a separated replica may be serving the same keys.
+	// Separated reports whether a separated instance may be serving the same keys.
 	Separated() bool
 
-	// Replica reports whether the node is a replica. A separated one can then start at any time,
+	// Replica reports whether the node is an instance of service.Start. A separated one can then start at any time,
 	// and write for some seconds before Separated shows that. Separated never shows one that stops
 	// within that time.
 	Replica() bool

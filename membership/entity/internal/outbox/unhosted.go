@@ -96,7 +96,7 @@ func (o *InStore) measureKind(ctx context.Context, kind string) (membership.Enti
 	return q, err
 }
 
-// warnOfWait logs the old rows of a kind that no replica hosts, given the error of checkHost.
+// warnOfWait logs the old rows of a kind that no instance hosts, given the error of checkHost.
 func (o *InStore) warnOfWait(q membership.EntityStats, cause error) {
 	oldest := max(q.OldestMessage, q.OldestAlarm)
 	if q.Replicas > 0 || oldest < unhostedGrace || !o.unhosted.allowWarning(q.Kind) {

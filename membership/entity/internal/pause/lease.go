@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Lease is how long a replica acts on a decision that it has read. No request may reach it, so whoever
+// Lease is how long an instance acts on a decision that it has read. No request may reach it, so whoever
 // pauses a kind waits this long after writing the store.
 const Lease = time.Second
 
 // leaseAttempts is the number of slow reads for which one delivery waits.
 const leaseAttempts = 2
 
-// Confirm reports whether a delivery may go on to [Switch.Admit]. A replica needs a read of the store that
+// Confirm reports whether a delivery may go on to [Switch.Admit]. An instance needs a read of the store that
 // found no pause and began within the last [Lease], so it may block.
 func (s *Switch) Confirm() bool {
 	if !s.Replica {
@@ -28,7 +28,7 @@ func (s *Switch) Confirm() bool {
 			return r.admits
 		}
 	}
-	// A slow store must not stop the deliveries of replicas that every request to pause reaches.
+	// A slow store must not stop the deliveries of instances that every request to pause reaches.
 	if len(s.Router.Cluster().Separated()) == 0 {
 		return true
 	}
@@ -81,7 +81,7 @@ func (l *lease) mayWarn() bool {
 	return l.warned.CompareAndSwap(last, new(time.Now()))
 }
 
-// AwaitLease returns once no replica can act on a decision that it read before the call.
+// AwaitLease returns once no instance can act on a decision that it read before the call.
 func AwaitLease(ctx context.Context) error {
 	select {
 	case <-time.After(Lease):

@@ -49,7 +49,7 @@ type Switch struct {
 	// Resumed is called when a pause ends.
 	Resumed func()
 
-	// Recalled is called when a replica must return the rows that it has not started; see [Recall].
+	// Recalled is called when an instance must return the rows that it has not started; see [Recall].
 	// It may be nil.
 	Recalled func()
 

@@ -8,9 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Recall follows the deletion of a kind's rows, and returns once no replica starts them any more. It acts like
-// a pause of no length: each replica returns the rows that it has not started, and can take again only those that
-// still exist. Replicas read the pause before they deliver anyway, so this needs no network, and adds no read.
+// Recall follows the deletion of a kind's rows, and returns once no instance starts them any more. It acts like
+// a pause of no length: each instance returns the rows that it has not started, and can take again only those that
+// still exist. Instances read the pause before they deliver anyway, so this needs no network, and adds no read.
 // They also load their states again, so no job starts from one that was erased.
 //
 // Recall takes a [Lease], unless the kind is paused. Its error wraps ErrIncomplete.
@@ -25,7 +25,7 @@ func Recall(ctx context.Context, records store.Backend, kind string) error {
 	return nil
 }
 
-// RecallOutOfReach calls [Recall] if the operator's request may have missed a replica.
+// RecallOutOfReach calls [Recall] if the operator's request may have missed an instance.
 func (s *Switch) RecallOutOfReach(ctx context.Context) error {
 	if !s.Replica || len(s.Router.Cluster().Separated()) == 0 {
 		return nil

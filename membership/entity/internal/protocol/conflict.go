@@ -18,7 +18,7 @@ func ConflictAfter(work time.Duration) error {
 	return &genserver.Error{Code: CodeOf(ErrConflict), Text: ErrConflict.Error(), Data: binary.BigEndian.AppendUint32(nil, millis)}
 }
 
-// SlowUpdate is the duration of a handler from which its run takes much of a key's rest among separated replicas.
+// SlowUpdate is the duration of a handler from which its run takes much of a key's rest among separated instances.
 const SlowUpdate = 50 * time.Millisecond
 
 // LostWork returns the time in a result of [ConflictAfter]. It is 0 for the conflict of an earlier release.

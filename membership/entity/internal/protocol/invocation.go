@@ -88,7 +88,7 @@ func (inv *Invocation) Normalize() {
 
 const (
 	// PollTime is the longest time that a poll waits. It bounds the staleness of a watch while
-	// another host writes the key, unless that is a separated replica, whose writes are found sooner.
+	// another host writes the key, unless that is a separated instance, whose writes are found sooner.
 	PollTime = 30 * time.Second
 
 	// StateHashLen is the length of the hash that precedes the result of a poll.

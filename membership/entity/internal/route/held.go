@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
-// This file orders the calls that wait while a separated replica runs a job of their key.
+// This file orders the calls that wait while a separated instance runs a job of their key.
 //
 // The key rests only briefly between two jobs, and a slow update takes the whole rest. If the calls polled
 // independently, a quick one could end up behind a slow one in every rest. So the call that has waited longest
@@ -17,7 +17,7 @@ import (
 
 const (
 	// heldPoll is the longest pause of the first call. A slow update at the holder halves the key's rest, and the
-	// calls of the other replicas must fit into that half.
+	// calls of the other instances must fit into that half.
 	heldPoll = 20 * time.Millisecond
 
 	// headStart is the time after the last refusal in which the calls go one at a time. The remaining ones then

@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 )
 
-// This file keeps keys away from the replicas that can dial out but cannot be dialed, as behind NAT. The
-// members that such a replica has dialed can call it, but clients and other such replicas cannot.
+// This file keeps keys away from the instances that can dial out but cannot be dialed, as behind NAT. The
+// members that such an instance has dialed can call it, but clients and other such instances cannot.
 
 // OutOfReach reports whether the local node has no connection to a member, and cannot dial it either.
 func (p *Placement) OutOfReach(id string) bool {

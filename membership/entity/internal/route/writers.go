@@ -15,13 +15,13 @@ func (r *Router) Separated() bool { return r.Placement().Separated }
 // Replica implements commit.Writers.
 func (r *Router) Replica() bool { return r.cluster.State().Registered }
 
-// ForeignWrites implements commit.Writers. The last separated replica leaves stale states behind when it stops
+// ForeignWrites implements commit.Writers. The last separated instance leaves stale states behind when it stops
 // or joins the ring, and so does an erasure through the store.
 func (r *Router) ForeignWrites() uint64 {
 	return r.Placement().reunions + r.lastRoster().Erasures(r.kind)
 }
 
-// FollowRoster gives the router the readings of its replica's heartbeats.
+// FollowRoster gives the router the readings of its node's heartbeats in the store.
 func (r *Router) FollowRoster(l *roster.Latest) { r.roster.Store(l) }
 
 func (r *Router) lastRoster() roster.Record {
@@ -42,7 +42,7 @@ func countReunions(last, p *Placement) uint64 {
 	return last.reunions
 }
 
-// hasSeparatedHost reports whether a replica outside the node's ring may be running the handlers of a kind.
+// hasSeparatedHost reports whether a registered process outside the node's ring may be running the handlers of a kind.
 func hasSeparatedHost(c *membership.Cluster, kind string, replicas roster.Record) bool {
 	return slices.ContainsFunc(c.Separated(), func(r membership.Replica) bool {
 		startsOrDrains := len(r.Kinds) == 0 && !replicas.HasNoHosts(r.ID)

@@ -29,7 +29,7 @@ type Pause struct {
 	Paused  bool
 	Decided bool // an operator has paused or resumed the kind at some time
 
-	// Version is that of the record. A replica returns its unstarted rows when it changes; see
+	// Version is that of the record. An instance returns its unstarted rows when it changes; see
 	// [TouchPause].
 	Version uint64
 }

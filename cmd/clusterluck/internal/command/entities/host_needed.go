@@ -25,7 +25,7 @@ func (e *hostNeededError) Error() string {
 
 func (e *hostNeededError) Unwrap() error { return e.cause }
 
-// explainNoReplica adds the remedy to the error of a command that has reached no replica.
+// explainNoReplica adds the remedy to the error of a command that has reached no instance.
 func explainNoReplica(err error) error {
 	if !errors.Is(err, client.ErrNoReplica) {
 		return err
@@ -45,7 +45,7 @@ func explainNoHost(ctx context.Context, c *client.Client, err error) error {
 	return &hostNeededError{err, remedy}
 }
 
-// separatedReplicas returns the flags that select the registered replicas outside the ring of c, one for each
+// separatedReplicas returns the flags that select the registered instances outside the ring of c, one for each
 // set of kinds. It returns "" if there are none, or if that is unknown.
 func separatedReplicas(ctx context.Context, c *client.Client) string {
 	if c.Database() == nil {

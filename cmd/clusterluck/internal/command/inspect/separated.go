@@ -10,15 +10,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// noteSeparated tells the user if the database of c has replicas that are not among members. Otherwise the
-// ring of one separated replica would look like the whole service.
+// noteSeparated tells the user if the database of c has instances that are not among members. Otherwise the
+// ring of one separated instance would look like the whole service.
 func noteSeparated(e *app.Env, c *client.Client, members []membership.Member) {
 	if note := describeSeparated(c, members); note != "" {
 		e.Note("%s", note)
 	}
 }
 
-// describeSeparated counts the registered replicas that are not among members. It returns "" if there are none.
+// describeSeparated counts the registered instances that are not among members. It returns "" if there are none.
 func describeSeparated(c *client.Client, members []membership.Member) string {
 	if c.Database() == nil {
 		return ""

@@ -28,7 +28,7 @@ type Config struct {
 	MaxAttempts int
 
 	// Paused reports whether an operator has paused those deliveries, the host only stands in during a drain, or
-	// a separated replica has yet to notice it.
+	// a separated instance has yet to notice it.
 	Paused func() bool
 
 	// Gate is that of the host.

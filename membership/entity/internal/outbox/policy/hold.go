@@ -11,15 +11,15 @@ const (
 	// LookInterval is the time between two reads of the other hosts' leases, while a row waits for its key.
 	LookInterval = 250 * time.Millisecond
 
-	// KeyTurn is how long a separated replica goes on leasing the rows of one key, before the key rests.
+	// KeyTurn is how long a separated instance goes on leasing the rows of one key, before the key rests.
 	KeyTurn = time.Second
 
 	// maxHandovers is the number of turns that follow without a rest, at which calls stop waiting. One can be
-	// a coincidence: a replica that has not seen a turn may begin its own just after that.
+	// a coincidence: an instance that has not seen a turn may begin its own just after that.
 	maxHandovers = 2
 )
 
-// KeyRest returns the time for which separated replicas leave a key to its calls after a turn, in a store whose
+// KeyRest returns the time for which separated instances leave a key to its calls after a turn, in a store whose
 // statements have the given latency. A call needs four: a look, the load, another look and the commit.
 func KeyRest(latency time.Duration) time.Duration { return LookInterval + 4*latency }
 

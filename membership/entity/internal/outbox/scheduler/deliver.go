@@ -77,7 +77,7 @@ func (s *Scheduler) endRunLocked(t *task) {
 		took := time.Since(t.since)
 		t.lane.run = policy.EstimateRun(t.lane.run, took)
 		s.load.Run = policy.EstimateRun(s.load.Run, took)
-		s.beginTurnLocked(s.router.Placement(), t) // the host may have noticed a separated replica during the run
+		s.beginTurnLocked(s.router.Placement(), t) // the host may have noticed a separated instance during the run
 		t.lane.turn.NoteRun(t.IsAlarm())
 		s.advanceLocked(t, committing)
 	}

@@ -9,7 +9,7 @@
 //   - To release a task is to cancel it. To return a row is to end its lease in the store.
 //   - The search is the reading of due rows by package queue, which offers them to the scheduler.
 //   - A suspect is a row whose host crashed while holding it. The culprit is the poison message that caused the crash.
-//   - Separated replicas share a store, but cannot reach each other.
+//   - Separated instances share a store, but cannot reach each other.
 //
 // # The states of a row
 //
@@ -65,11 +65,11 @@
 // never wait. A message that was sent in memory mode waits too. It has no row, so its host announces its hold in
 // notices; see [Scheduler.AnnounceHold].
 //
-// Separated replicas each own every key. They lease every message, look after each lease, and return the rows of
+// Separated instances each own every key. They lease every message, look after each lease, and return the rows of
 // held keys. Before the handler, the entity loads its state and changes the version, so an update that another
-// replica has admitted loses instead of the delivery. Later updates see the hold, and are refused for now; see
-// [Scheduler.AdmitUpdate]. So that they do not starve, a replica runs a key's rows only for a turn of one row or one
-// second, whichever is longer. Then the key rests: the replicas lease none of its rows for a moment.
+// instance has admitted loses instead of the delivery. Later updates see the hold, and are refused for now; see
+// [Scheduler.AdmitUpdate]. So that they do not starve, an instance runs a key's rows only for a turn of one row or one
+// second, whichever is longer. Then the key rests: the instances lease none of its rows for a moment.
 //
 // Like leases, holds only save work. A look that fails changes no hold, until looks have failed for a lease's term.
 //

@@ -20,7 +20,7 @@ const (
 // AdmitFromMemory returns protocol.ErrHeld while the previous owner of key may be running one of its jobs.
 //
 // A message that was sent in memory mode has no row. Its sender calls the entity directly, so the entity
-// asks here, and the sender tries again. Among separated replicas the message cannot take a turn at the key,
+// asks here, and the sender tries again. Among separated instances the message cannot take a turn at the key,
 // so it counts as an update there; see [Scheduler.AdmitUpdate].
 func (s *Scheduler) AdmitFromMemory(key string) error {
 	p := s.router.Placement()

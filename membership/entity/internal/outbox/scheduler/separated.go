@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// This file shares a key between its rows and its calls, among separated replicas.
+// This file shares a key between its rows and its calls, among separated instances.
 
 // lookLife is the age of a look at which an update asks for another.
 const lookLife = 50 * time.Millisecond
@@ -25,15 +25,15 @@ func (rs rests) prune(now time.Time) {
 }
 
 // Contention returns an epoch, which changes whenever another host may have written this host's keys. It also
-// reports whether separated replicas can do so at any time.
+// reports whether separated instances can do so at any time.
 func (s *Scheduler) Contention() (epoch uint64, separated bool) {
 	return s.epoch.Load(), s.separated(s.router.Placement())
 }
 
-// AdmitUpdate returns protocol.ErrHeld while a separated replica runs a row of key. The caller sets loaded
+// AdmitUpdate returns protocol.ErrHeld while a separated instance runs a row of key. The caller sets loaded
 // if it has loaded the state since its last admission. If the leases cannot be read, the error wraps ErrStore.
 //
-// Suppose that replica A leases a row, changes the key's version, and starts the handler. If this replica
+// Suppose that instance A leases a row, changes the key's version, and starts the handler. If this instance
 // loaded the state before that change, its update conflicts, and A is unharmed. If it loaded the state
 // afterward, its update would commit, and A's handler would have to run again. But then A's lease existed
 // before the load, so a look that begins now finds it. Only a newly loaded state therefore needs a new
@@ -58,11 +58,11 @@ func (s *Scheduler) AdmitUpdate(ctx context.Context, key string, loaded bool) er
 
 // watchUpdateLocked ends the rest of a key early if the update that begins now is slow.
 //
-// Suppose that the key has a backlog, and the update takes longer than a rest. Another replica would lease
+// Suppose that the key has a backlog, and the update takes longer than a rest. Another instance would lease
 // the next row and change the version, so the update would conflict. The same would happen to each
-// repetition until the backlog is gone. So if the update still runs after half of a rest, this replica
+// repetition until the backlog is gone. So if the update still runs after half of a rest, this instance
 // leases the next row first. That row waits in the mailbox behind the update, and its lease keeps the other
-// replicas from the key.
+// instances from the key.
 func (s *Scheduler) watchUpdateLocked(key string) {
 	began := time.Now()
 	s.updates[key] = began
@@ -130,7 +130,7 @@ func (s *Scheduler) mustWaitLocked(l *lane) bool {
 	return wait
 }
 
-// beginTurnLocked makes a task of a separated replica the first of a turn, unless its lane has one.
+// beginTurnLocked makes a task of a separated instance the first of a turn, unless its lane has one.
 func (s *Scheduler) beginTurnLocked(p *route.Placement, t *task) {
 	if s.separated(p) && t.lane.turn.Ends.IsZero() {
 		t.lane.turn = policy.Turn{Ends: t.added.Add(policy.KeyTurn)}
@@ -148,7 +148,7 @@ func (s *Scheduler) missedTurnLocked(t *task) bool {
 
 // endTurnLocked lets the key of a lane rest once the last row of its turn has ended.
 //
-// Updates on other replicas wait while this one has a lease on any row of the key. With a backlog it would
+// Updates on other instances wait while this one has a lease on any row of the key. With a backlog it would
 // always have one, and they would starve. The rest starts only when the last row has committed, because a
 // long handler would otherwise use it up.
 func (s *Scheduler) endTurnLocked(l *lane) {
