@@ -18,11 +18,15 @@
 //
 // The table goes to standard output, and progress to standard error. A row has a goal,
 // which the project aims for, and a floor, which the code clears on a quiet machine. A quick
-// run checks only the floors that hold at any speed, such as zero allocations.
+// run checks only the floors that hold at any speed, such as zero allocations. For a count or a
+// size, the floor is the goal. A ratio, a time or a rate may miss its goal by a factor of 1.5,
+// unless floors.go lists the row. The goal of a batch among 10,000 nodes needs a ring that
+// exceeds the processor's cache, and that of a join's CPU time 512 nodes.
 //
 // The exit status is 0 if every row reaches its floor, 8 if one does not, 2 for bad usage,
 // and 1 for any other failure. That includes a malfunction of clusterluck: a node exits,
-// replies to an unauthenticated client, or silently loses messages.
+// replies to an unauthenticated client, or silently loses messages. "go run" maps every failure
+// to status 1, so build the command if you need the exact status.
 package main
 
 import (

@@ -11,7 +11,19 @@ type Family struct {
 	draw func(seed uint64) Plan
 }
 
-// Families returns all families.
+// Families returns all families:
+//
+//   - mixed: the default; see [Draw].
+//   - faults: commands and faults at random times.
+//   - orchestrated: nodes form a cluster through seeds with outdated addresses, and are then replaced,
+//     moved and scaled. They must regroup, evict and collect tombstones within fixed times.
+//   - seeds: a cluster forms through one or two seeds, or through a virtual address. Its first nodes
+//     are then removed or evicted, and return beside newcomers. Every node must end in one ring, or
+//     stay out.
+//   - forks: the two sides of a partition evict each other under AnyStays, and then merge amid
+//     commands and faults.
+//   - deployment, statefulset, database: a controller rolls out and replaces the pods of a
+//     [Platform]. The ring must end with exactly the running pods, without an operator.
 func Families() []Family {
 	return []Family{
 		{"mixed", Draw},
