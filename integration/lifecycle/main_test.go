@@ -28,7 +28,6 @@ func TestMain(m *testing.M) {
 	testenv.Main(m)
 }
 
-// The times of the work are mostly prime, so that no two events of a row happen at the same instant.
 const (
 	ms      = time.Millisecond
 	sec     = time.Second
@@ -37,9 +36,9 @@ const (
 
 type initFunc = func(context.Context, *genserver.Server) error
 
-// sleep waits for d, and reports false if ctx ends first.
+// sleep waits for d and its skew, and reports false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
+	timer := time.NewTimer(skewed(d))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

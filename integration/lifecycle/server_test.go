@@ -66,15 +66,15 @@ var queuedWork = []serverWork{
 	{"cast's endless Async", casts(1, "async", forever)},
 	{"cast's endless Async, late OnStop", func(x *subject) {
 		casts(1, "async", forever)(x)
-		x.first.SendAfter(101*ms, "do", x.message(func(context.Context) { x.onStop(func() { elapse(211 * ms) }) }))
+		x.first.SendAfter(skewed(101*ms), "do", x.message(func(context.Context) { x.onStop(func() { elapse(211 * ms) }) }))
 	}},
 	{"cast's endless Async, slow ticks", func(x *subject) {
 		casts(1, "async", forever)(x)
-		x.first.Every(401*ms, "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
+		x.first.Every(skewed(401*ms), "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
 	}},
 	{"cast's endless Async, late slow tick", func(x *subject) {
 		casts(1, "async", forever)(x)
-		x.first.SendAfter(2803*ms, "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
+		x.first.SendAfter(skewed(2803*ms), "do", x.message(func(ctx context.Context) { sleep(ctx, 307*ms) }))
 	}},
 	{"Async that reports", func(x *subject) {
 		x.count(x.cast(background, "async", func(ctx context.Context) {

@@ -44,7 +44,7 @@ type subject struct {
 
 func newSubject(t *testing.T, name string, configure func(*genserver.Server)) *subject {
 	x := &subject{t: t, ctx: t.Context(), name: name, network: transporttest.New(1), configure: configure}
-	x.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 100 * time.Microsecond})
+	x.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: latency})
 	t.Cleanup(func() {
 		x.network.Close()
 		elapse(time.Minute) // for the handlers that ignore their context

@@ -3,17 +3,13 @@ package lifecycle_test
 // This file reads, writes and checks the tables.
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -62,6 +58,7 @@ func (tb *table) add(run func(t *testing.T) []any, name ...string) {
 func (r row) play(t *testing.T) []string {
 	line := slices.Clone(r.name)
 	synctest.Test(t, func(t *testing.T) {
+		fixRandomness(t)
 		for _, v := range r.run(t) {
 			line = append(line, entry(v))
 		}
@@ -92,45 +89,11 @@ func (tb *table) check(t *testing.T) {
 }
 
 func (tb *table) record(t *testing.T) {
-	path := filepath.Join(tableDir, tb.file)
-	recorded, err := readLines(path)
-	if !errors.Is(err, fs.ErrNotExist) {
-		must(t, err)
-	}
-
-	header := slices.Concat(tb.names, tb.results)
-	lines := [][]string{header}
+	lines := [][]string{slices.Concat(tb.names, tb.results)}
 	for _, r := range tb.rows {
-		line := r.play(t)
-
-		// A row that still matches must not appear in the diff.
-		if i := slices.IndexFunc(recorded, func(old []string) bool { return matches(header, line, old) }); i >= 0 {
-			line = recorded[i]
-		}
-		lines = append(lines, line)
+		lines = append(lines, r.play(t))
 	}
-	must(t, os.WriteFile(path, []byte(formatLines(lines)), 0o644))
-}
-
-// matches reports whether two lines agree. Their times may be rounded differently, because nodes draw the phases
-// of their timers.
-func matches(header, a, b []string) bool {
-	if len(a) != len(header) || len(b) != len(header) {
-		return false
-	}
-	for i, column := range header {
-		if a[i] != b[i] && !(strings.HasSuffix(column, "time") && areAdjacent(a[i], b[i])) {
-			return false
-		}
-	}
-	return true
-}
-
-// areAdjacent reports whether two times differ by at most one tenth of a second.
-func areAdjacent(a, b string) bool {
-	x, errX := strconv.ParseFloat(a, 64)
-	y, errY := strconv.ParseFloat(b, 64)
-	return errX == nil && errY == nil && math.Abs(x-y) < 0.15
+	must(t, os.WriteFile(filepath.Join(tableDir, tb.file), []byte(formatLines(lines)), 0o644))
 }
 
 // compare reports the rows that differ from the file.
@@ -148,7 +111,7 @@ func (tb *table) compare(t *testing.T) {
 			continue
 		}
 		got, want := r.play(t), recorded[i+1]
-		if !matches(recorded[0], got, want) {
+		if !slices.Equal(got, want) {
 			diff := formatLines([][]string{recorded[0], want, got})
 			t.Errorf("%s:%d has changed from the first row to the second; if that is intended, record it with -update:\n%s", path, i+2, diff)
 		}

@@ -127,7 +127,7 @@ func uncounted(j job) work {
 // uncountedTick is like uncounted, but begins the job with the message of a timer.
 func uncountedTick(j job) work {
 	j.Tally = ofNobody
-	return func(w *world) { w.b.server(j.Steps[0].To).SendAfter(ms, "step", j) }
+	return func(w *world) { w.b.server(j.Steps[0].To).SendAfter(skewed(ms), "step", j) }
 }
 
 func once(steps ...step) job { return job{Steps: steps} }
@@ -137,13 +137,15 @@ func loop(steps ...step) job { return job{Steps: steps, Loop: true} }
 func tick(steps ...step) work {
 	return func(w *world) {
 		w.accepted[ofJobs].Add(splits(steps))
-		w.b.server(steps[0].To).SendAfter(ms, "step", job{Steps: steps})
+		w.b.server(steps[0].To).SendAfter(skewed(ms), "step", job{Steps: steps})
 	}
 }
 
 // ticker begins uncounted work at each interval.
 func ticker(interval time.Duration, steps ...step) work {
-	return func(w *world) { w.b.server(steps[0].To).Every(interval, "step", job{Steps: steps, Tally: ofNobody}) }
+	return func(w *world) {
+		w.b.server(steps[0].To).Every(skewed(interval), "step", job{Steps: steps, Tally: ofNobody})
+	}
 }
 
 // age lets the work before it run for d.

@@ -68,7 +68,7 @@ func (p *process) server(name string) *genserver.Server {
 func newWorld(t *testing.T, d deployment, serveHTTP bool) *world {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &world{deployment: d, t: t, ctx: ctx, network: transporttest.New(1)}
-	w.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 200 * time.Microsecond})
+	w.network.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: latency})
 	if d.ring == "store" {
 		w.store = storetest.NewMemory()
 	}

@@ -129,7 +129,7 @@ func printWorseRows(dir string) error {
 func compareLines(before, after [][]string) (changed int, worse [][]string) {
 	header := after[0]
 	for i := 1; i < len(after); i++ {
-		if !matches(header, before[i], after[i]) {
+		if !slices.Equal(before[i], after[i]) {
 			changed++
 		}
 		reasons := harms(resultOf(header, before[i]), resultOf(header, after[i]))
