@@ -3,6 +3,7 @@ package membership
 import (
 	"slices"
 
+	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
 )
@@ -23,14 +24,20 @@ func (v *view) undeclaredBefore(old *view) []uint64 {
 		return nil
 	case v.sameRing(old):
 		return old.undeclared
+	case onlyDeclarations(old.entries, v.entries, v.settings.Policy):
+		return append(slices.Clip(old.undeclared), old.digest.Placement)
 	}
+	return nil
+}
 
-	for before, after := range replica.Diff(old.entries, v.entries) {
-		if !declaresZone(before, after, v.settings.Policy) {
-			return nil
+// onlyDeclarations reports whether two tables are equal, except for the zones that members have declared in cur.
+func onlyDeclarations(old, cur merkle.Map[*placement.Entry], p placement.Policy) bool {
+	for before, after := range replica.Diff(old, cur) {
+		if !declaresZone(before, after, p) {
+			return false
 		}
 	}
-	return append(slices.Clip(old.undeclared), old.digest.Placement)
+	return true
 }
 
 // declaresZone reports whether the entry of a member without a zone has changed only by its declaration.

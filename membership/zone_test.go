@@ -303,6 +303,35 @@ func TestDeclaredZoneInvalidatesNoPlan(t *testing.T) {
 	}
 }
 
+// A node with a directory saves its declaration before that takes effect. A commit on that node
+// may arrive before, during or right after the save.
+func TestOwnDeclarationInvalidatesNoPlan(t *testing.T) {
+	durable := func(c *membership.Config) { c.Zone = zoneOf(c.ID) }
+	for range 10 {
+		bubble(t, clustertest.Config{Node: durable}, 1, func(w *world) {
+			ctx, n1, n2 := w.Context(), w.Node("n1"), w.Add("n2")
+			committed := make(chan error)
+			go func() {
+				for updated := n2.Updated(); !n2.Ring().Has("n1"); updated = n2.Updated() {
+					<-updated
+				}
+				plan, err := n2.Plan(membership.Changes{Update: []membership.Node{{ID: "n2", Weight: 7}}})
+				if err == nil {
+					err = plan.Commit(ctx)
+				}
+				committed <- err
+			}()
+			w.ok("insert", n1.Insert(ctx, membership.Node{ID: "n2", Addr: n2.Addr()}))
+			w.ok("commit", <-committed)
+
+			w.wantZone("n2", zoneOf("n2"))
+			if m, _ := n1.Member("n2"); m.Weight != 7 {
+				w.Errorf("n2 has the weight %d, want 7", m.Weight)
+			}
+		})
+	}
+}
+
 // A release that ignored the zone of an inserted node has left such members behind.
 func TestRestartDeclaresNoZone(t *testing.T) {
 	for _, disk := range []bool{false, true} {

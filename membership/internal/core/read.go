@@ -44,6 +44,9 @@ func (n *Node) Evicted() bool { return n.Out() && n.evicted }
 // keep a Clone.
 func (n *Node) Entries() *merkle.Map[*placement.Entry] { return &n.replica.Table.Map }
 
+// KnownTable is [replica.Replica.KnownTable].
+func (n *Node) KnownTable() placement.Table { return n.replica.KnownTable() }
+
 // Records returns the liveness table. The caller may keep a Clone.
 func (n *Node) Records() *merkle.Map[*liveness.Rec] { return n.replica.Detector.Records() }
 

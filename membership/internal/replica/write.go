@@ -111,14 +111,20 @@ func (r *Replica) settleAuthor(ops []Operation, reserved []*placement.Entry) {
 	r.Author.Settle(admission.Homes(ring.RingIDs).Of(admitted))
 }
 
-// State returns the state to save, including the staged writes.
-func (r *Replica) State() effect.State {
+// KnownTable returns a copy of the table, merged with the staged writes.
+func (r *Replica) KnownTable() placement.Table {
 	table := placement.Table{Map: r.Table.Clone()}
 	for _, w := range r.Staged {
 		for _, e := range w.Entries {
 			table.Merge(e)
 		}
 	}
+	return table
+}
+
+// State returns the state to save, including the staged writes.
+func (r *Replica) State() effect.State {
+	table := r.KnownTable()
 	s := effect.State{Ring: r.Ring.Name, Rec: *r.Detector.Self(), Entries: table.Map, Recs: r.Detector.Records().Clone()}
 	if table.Len() > 0 {
 		s.Epoch = r.Epoch
