@@ -94,12 +94,16 @@ var streamPrograms = []program{
 	{"subscription+kept-2x", all(subscription, stream(keepsCast, 51*ms, cast("front", 103*ms)))},
 	{"subscription+timer-2x", all(subscription, stream(timersFunction, 51*ms, cast("front", 103*ms)))},
 	{"subscription+pipeline-2x", all(subscription, stream(local, 51*ms, cast("front", 0), cast("store", 103*ms)))},
+	{"subscription+3-stages-2x", all(subscription, stream(local, 51*ms, cast("front", 7*ms), cast("store", 11*ms), cast("other", 103*ms)))},
 	{"subscription+reports-2x", all(
 		subscription, bound("front", 2), stream(local, 251*ms, asyncCast("front", 1009*ms), cast("front", 0)),
 	)},
 	{"subscription+remote", all(subscription, stream(remote, 199*ms, cast("front", 101*ms)))},
 	{"subscription+asenders", all(subscription, stream(local, 499*ms, asyncCast("front", 2*sec), call("store", 11*ms)))},
 	{"subscription+bounded-2x", all(subscription, bound("front", 2), stream(local, 251*ms, asyncCast("front", 1009*ms)))},
+	{"acast-3s+wide-bound-4x", all(
+		jobs(1, asyncCast("front", 3*sec)), bound("store", 8), stream(local, 97*ms, asyncCast("store", 3001*ms)),
+	)},
 	{"subscription+unlisted-10x", all(subscription, unlisted("extra"), stream(local, 51*ms, cast("extra", 509*ms)))},
 }
 
@@ -119,7 +123,15 @@ var mixedPrograms = []program{
 		jobs(1, asyncCast("front", 211*ms).fan(150), cast("front", 101*ms)), jobs(1, asyncCast("other", 1511*ms)),
 	)},
 	{"acast-8s+batches", all(jobs(1, asyncCast("other", 8*sec)), batches("store"))},
-	{"onstop>casts", flush("front", 480, cast("other", 10*ms))},
+	{"onstop>casts", flush("front", directly, 480, cast("other", 10*ms))},
+	{"onstop>worker>casts", flush("front", inWorker, 480, cast("other", 10*ms))},
+	{"saves+onstop-1s+local-2x", all(saves, onStop(sec), stream(local, 51*ms, cast("other", 103*ms)))},
+	{"acast>flooded+senders", all(
+		jobs(1, asyncCast("front", 8*sec)),
+		jobs(1, asyncCast("store", 503*ms), cast("other", ms)),
+		uncountedStream(53*ms, cast("other", 211*ms)),
+		stream(local, 199*ms, cast("store", ms)),
+	)},
 	{"acast-8s+onstop-3s", all(jobs(10, asyncCast("front", 8*sec)), onStop(3*sec))},
 	{"casts-25s+onstop-1s", all(jobs(50, cast("front", 503*ms)), onStop(sec))},
 	{"bare-backlog+acast-8s", func(w *world) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"sync"
 	"testing/synctest"
 	"time"
 
@@ -154,17 +155,28 @@ func age(d time.Duration) work { return func(*world) { elapse(d) } }
 // onStop sets the time that each OnStop function takes.
 func onStop(d time.Duration) work { return func(w *world) { w.cleanup.Store(int64(d)) } }
 
-// flush makes an OnStop function of a server send n jobs, with context.Background.
-func flush(server string, n int, steps ...step) work {
+// flush makes an OnStop function of a server send n jobs, with context.Background. It does so through run.
+func flush(server string, run func(func()), n int, steps ...step) work {
 	return func(w *world) {
 		w.accepted[ofJobs].Add(int64(n))
 		w.b.server(server).OnStop(func(error) {
-			for range n {
-				elapse(ms / 10)
-				_ = w.send(context.Background(), w.b, job{Steps: steps}) // the job is lost if this fails
-			}
+			run(func() {
+				for range n {
+					elapse(ms / 10)
+					_ = w.send(context.Background(), w.b, job{Steps: steps}) // the job is lost if this fails
+				}
+			})
 		})
 	}
+}
+
+func directly(f func()) { f() }
+
+// inWorker runs f in another goroutine, and waits for it.
+func inWorker(f func()) {
+	var worker sync.WaitGroup
+	worker.Go(f)
+	worker.Wait()
 }
 
 // batches casts 200 quick jobs in each of three seconds, during the operation. One handler is slow.
@@ -200,14 +212,23 @@ type sender = func(n int, j job) error
 
 // stream sends a job at each interval, for 30 s. A job is accepted if its sender gets no error.
 func stream(open func(*world) sender, interval time.Duration, steps ...step) work {
+	return repeat(open, interval, job{Steps: steps, Tally: ofStream})
+}
+
+// uncountedStream is a local stream of jobs that no sender relies on.
+func uncountedStream(interval time.Duration, steps ...step) work {
+	return repeat(local, interval, job{Steps: steps, Tally: ofNobody})
+}
+
+func repeat(open func(*world) sender, interval time.Duration, j job) work {
 	return func(w *world) {
 		send := open(w)
 		ctx, cancel := context.WithTimeout(w.ctx, 30*sec)
 		go func() {
 			defer cancel()
 			for n := 0; sleep(ctx, interval); n++ {
-				if send(n, job{Steps: steps, Tally: ofStream}) == nil {
-					w.accepted[ofStream].Add(1)
+				if send(n, j) == nil {
+					w.accepted[j.Tally].Add(1)
 				}
 			}
 		}()
