@@ -35,7 +35,8 @@ func skewed(d time.Duration) time.Duration {
 	return d + 1 + time.Duration(hash)%maxSkew
 }
 
-// fixRandomness fixes the IDs and the jitter of all nodes until the test ends.
+// fixRandomness fixes the IDs and the jitter of all nodes until the test ends. Call it outside the bubble, whose
+// cleanups run before its goroutines have ended, and would race with their draws.
 func fixRandomness(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	rand.Reader = fixedJitter{rand.Reader} // the cleanup of SetGlobalRandom restores it

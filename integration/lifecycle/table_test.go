@@ -57,8 +57,8 @@ func (tb *table) add(run func(t *testing.T) []any, name ...string) {
 // play runs the row, and returns its whole line.
 func (r row) play(t *testing.T) []string {
 	line := slices.Clone(r.name)
+	fixRandomness(t)
 	synctest.Test(t, func(t *testing.T) {
-		fixRandomness(t)
 		for _, v := range r.run(t) {
 			line = append(line, entry(v))
 		}
