@@ -3,6 +3,7 @@ package membership_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -118,6 +120,87 @@ func TestPoolHealthNamesOverloadedServers(t *testing.T) {
 				<-time.After(30 * time.Second)
 				if worker.State().PoolHealth {
 					t.Errorf("after the load, the health is %+v", worker.PoolHealth())
+				}
+			})
+		})
+	}
+}
+
+// A healthyLoad is a server, and a client that runs until its context ends.
+type healthyLoad struct {
+	handle func(context.Context, genserver.From, time.Duration) (bool, error)
+	offer  func(context.Context, *transport.Kernel, *rand.Rand)
+}
+
+// waitInAsync handles a request with an Async function that takes the given time.
+func waitInAsync(ctx context.Context, from genserver.From, d time.Duration) (bool, error) {
+	return genserver.Async(ctx, from, func(ctx context.Context) (bool, error) {
+		select {
+		case <-time.After(d):
+			return true, nil
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	})
+}
+
+var healthyLoads = map[string]healthyLoad{
+	"subscriptions that come and go": {waitInAsync, func(ctx context.Context, k *transport.Kernel, dice *rand.Rand) {
+		const subscriptions, lifetime = 200, float64(40 * time.Second)
+		subscribe := func() { _ = genserver.Cast(ctx, k, "s", "work", time.Duration(dice.ExpFloat64()*lifetime)) }
+		for range subscriptions {
+			subscribe()
+		}
+		for ctx.Err() == nil {
+			<-time.After(time.Duration(dice.ExpFloat64() * lifetime / subscriptions))
+			subscribe()
+		}
+	}},
+
+	"one poll that is not marked": {waitInAsync, func(ctx context.Context, k *transport.Kernel, _ *rand.Rand) {
+		for ctx.Err() == nil {
+			poll, cancel := context.WithTimeout(ctx, 10*time.Second)
+			_, _ = genserver.Call[bool](poll, k, "s", "work", time.Hour)
+			cancel()
+		}
+	}},
+
+	"callers that find their answer elsewhere": {
+		func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
+			<-time.After(d)
+			return true, nil
+		},
+		func(ctx context.Context, k *transport.Kernel, dice *rand.Rand) {
+			for ctx.Err() == nil {
+				call, cancel := context.WithCancel(ctx)
+				time.AfterFunc(time.Second, cancel)
+				go genserver.Call[bool](call, k, "s", "work", 100*time.Millisecond)
+				<-time.After(time.Duration(dice.ExpFloat64() * float64(50*time.Millisecond)))
+			}
+		},
+	},
+}
+
+func TestPoolHealthIgnoresHealthyLoads(t *testing.T) {
+	for name, load := range healthyLoads {
+		t.Run(name, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
+				node := clustertest.New(t, 1).Node("n1")
+				server, err := genserver.Start(node.Kernel(), "s", func(_ context.Context, s *genserver.Server) error {
+					genserver.Handle(s, "work", load.handle)
+					return nil
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer server.Kill()
+
+				go load.offer(t.Context(), node.Kernel(), rand.New(rand.NewPCG(1, 0)))
+				for second := range 180 {
+					<-time.After(time.Second)
+					if h := node.PoolHealth(); len(h.Overloaded)+len(h.Backlogged) > 0 {
+						t.Fatalf("after %d s, the health is %+v", second+1, h)
+					}
 				}
 			})
 		})

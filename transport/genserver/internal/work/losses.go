@@ -14,21 +14,28 @@ type Calls struct {
 	Refused uint64
 
 	// Late counts the calls whose time has run out, in the mailbox or afterward.
+	// A call that its caller has canceled early is not lost.
 	Late uint64
-
-	// Expired counts the calls that have ended in the mailbox, because they timed out or were canceled.
-	Expired uint64
 }
 
 // Lost returns a number that grows whenever a call is lost.
-func (c Calls) Lost() uint64 { return c.Refused + c.Late + c.Expired }
+func (c Calls) Lost() uint64 { return c.Refused + c.Late }
 
 func (c Calls) minus(d Calls) Calls {
-	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late, c.Expired - d.Expired}
+	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late}
 }
 
+// A Crowd says how much work competes for a server.
+type Crowd uint8
+
+const (
+	Alone      Crowd = iota // at most one handler or Async function runs, and nothing waits
+	Concurrent              // several Async functions run
+	Queued                  // requests wait for the server
+)
+
 // The share of lost calls that makes a server overloaded, as its inverse. A queue shows that the losses are not those
-// of a few slow handlers, or of callers that have found their answer elsewhere.
+// of a few slow handlers.
 const (
 	lossShare       = 10
 	queuedLossShare = 50
@@ -40,10 +47,14 @@ const (
 // fails reports whether the calls of one period show an overload.
 func (c Calls) fails(standing bool) bool {
 	if standing || c.Refused > 0 {
-		return (c.Refused+max(c.Late, c.Expired))*queuedLossShare >= c.Taken
+		return c.Lost()*queuedLossShare >= c.Taken
 	}
 	return c.Late > 0 && c.Late*lossShare >= c.Taken
 }
+
+// sparsePeriod is the length from which a period fails only if half of its samples had a crowd. One call at a time that
+// keeps timing out, such as a poll, has a slow backend or is meant to.
+const sparsePeriod = 1500 * time.Millisecond
 
 // An overload must show in failingMin of the last periodCount periods. One short stall does not.
 const (
@@ -70,8 +81,9 @@ const (
 type Losses struct {
 	periods []period // oldest first
 
-	began      time.Time // the current period
-	base, last Calls     // at its start, and in the latest sample
+	began            time.Time // the current period
+	base, last       Calls     // at its start, and in the latest sample
+	samples, crowded int       // its samples, and those of them with a crowd
 
 	queuedSince  time.Time // zero if the mailbox was empty in the latest sample
 	since, until time.Time // the start and the end of the report
@@ -82,12 +94,18 @@ type period struct {
 	fails  bool
 }
 
-// Observe records a sample. queued reports whether the mailbox holds a message.
-func (l *Losses) Observe(now time.Time, c Calls, queued bool) {
+// Observe records a sample.
+func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 	if l.began.IsZero() {
 		l.began, l.base = now, c
 	}
 	l.last = c
+	l.samples++
+	if crowd != Alone {
+		l.crowded++
+	}
+
+	queued := crowd == Queued
 	switch {
 	case !queued:
 		l.queuedSince = time.Time{}
@@ -100,9 +118,12 @@ func (l *Losses) Observe(now time.Time, c Calls, queued bool) {
 		return
 	}
 	standing := queued && now.Sub(l.queuedSince) >= standingTime
-	ended := period{length: now.Sub(l.began), fails: calls.fails(standing)}
+	ended := period{length: now.Sub(l.began)}
+	isLone := ended.length >= sparsePeriod && 2*l.crowded < l.samples
+	ended.fails = calls.fails(standing) && !isLone
 	l.periods = append(l.periods[max(len(l.periods)+1-periodCount, 0):], ended)
 	l.began, l.base = now, c
+	l.samples, l.crowded = 0, 0
 
 	var lengths []time.Duration
 	for _, p := range l.periods {

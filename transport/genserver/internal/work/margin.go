@@ -1,5 +1,7 @@
 package work
 
+import "time"
+
 // A Margin is the time that a call must have left to be run by an overloaded server. Like a call's budget, which is the
 // time from its arrival to its deadline, it is in nanoseconds.
 //
@@ -16,6 +18,13 @@ const (
 
 // IsStale reports whether a call has waited for more than half of its budget.
 func IsStale(left, budget int64) bool { return left < budget/2 }
+
+// IsNearlyOver reports whether a call is in the last eighth of its budget. A caller may give up somewhat before the
+// deadline, and a handler may notice that first.
+func IsNearlyOver(left, budget int64) bool { return left < budget/8 }
+
+// HasRunOut reports whether a call's time is over, within the error of two nodes' timers and the jitter between them.
+func HasRunOut(left, budget int64) bool { return left < budget/64+int64(time.Millisecond) }
 
 // Refuses reports whether to refuse the call at the head of the mailbox.
 func (m Margin) Refuses(left, budget int64) bool {

@@ -2,6 +2,7 @@ package work_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/genserver/internal/work"
 )
@@ -26,6 +27,30 @@ func TestMargin(t *testing.T) {
 		got := tt
 		got.refuses = tt.margin.Refuses(tt.left, budget)
 		got.afterRun, got.afterWaste = tt.margin.AfterRun(), tt.margin.AfterWaste(budget)
+		if got != tt {
+			t.Errorf("got %+v, want %+v", got, tt)
+		}
+	}
+}
+
+func TestPartsOfABudget(t *testing.T) {
+	const budget = 640 * time.Millisecond
+	tests := []struct {
+		left                      time.Duration
+		stale, nearlyOver, runOut bool
+	}{
+		{budget / 2, false, false, false},
+		{budget/2 - 1, true, false, false},
+		{budget / 8, true, false, false},
+		{budget/8 - 1, true, true, false},
+		{11 * time.Millisecond, true, true, false},
+		{11*time.Millisecond - 1, true, true, true},
+		{-1, true, true, true},
+	}
+	for _, tt := range tests {
+		got := tt
+		left, budget := int64(tt.left), int64(budget)
+		got.stale, got.nearlyOver, got.runOut = work.IsStale(left, budget), work.IsNearlyOver(left, budget), work.HasRunOut(left, budget)
 		if got != tt {
 			t.Errorf("got %+v, want %+v", got, tt)
 		}

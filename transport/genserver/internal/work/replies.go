@@ -1,0 +1,34 @@
+package work
+
+// maxReplies is the number of replies that a Replies remembers.
+const maxReplies = 256
+
+// Replies remembers the latest replies to other nodes. A caller that gives up while its reply is on the way cancels
+// the call without a reason, and only the time tells a timeout from a loss of interest.
+type Replies[Call comparable] struct {
+	latest [maxReplies]reply[Call]
+	added  uint64
+}
+
+type reply[Call comparable] struct {
+	call             Call
+	deadline, budget int64
+}
+
+// Add records the reply to a call.
+func (r *Replies[Call]) Add(call Call, deadline, budget int64) {
+	r.latest[r.added%maxReplies] = reply[Call]{call, deadline, budget}
+	r.added++
+}
+
+// WasLate reports whether a call that is canceled now, after its reply, has timed out.
+func (r *Replies[Call]) WasLate(call Call, now int64) bool {
+	for i := range min(r.added, maxReplies) {
+		if e := &r.latest[i]; e.call == call {
+			return IsNearlyOver(e.deadline-now, e.budget)
+		}
+	}
+
+	// A margin that is too wide costs a few refusals, whereas one that is too narrow wastes every run.
+	return r.added > maxReplies
+}
