@@ -2,6 +2,7 @@ package actor
 
 import (
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -12,6 +13,10 @@ const calmAfter = time.Minute
 // An overloadLog logs when the entities of a pool begin and cease to shed calls. It is safe for concurrent use.
 type overloadLog struct {
 	refused atomic.Uint64 // in the current overload; 0 if there is none
+
+	mu     sync.Mutex
+	timer  *time.Timer // of the latest watch; may be nil
+	closed bool
 }
 
 func (o *overloadLog) noteRefusal(log *slog.Logger) {
@@ -24,11 +29,27 @@ func (o *overloadLog) noteRefusal(log *slog.Logger) {
 
 // watch ends the overload after calmAfter, unless the number of refusals has changed from seen.
 func (o *overloadLog) watch(log *slog.Logger, seen uint64) {
-	time.AfterFunc(calmAfter, func() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.closed {
+		return
+	}
+
+	o.timer = time.AfterFunc(calmAfter, func() {
 		if o.refused.CompareAndSwap(seen, 0) {
 			log.Info("the entities are no longer overloaded", "refused", seen)
 			return
 		}
 		o.watch(log, o.refused.Load())
 	})
+}
+
+// close ends the watch, so that a host which has closed logs nothing more.
+func (o *overloadLog) close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closed = true
+	if o.timer != nil {
+		o.timer.Stop()
+	}
 }

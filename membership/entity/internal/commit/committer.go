@@ -15,6 +15,9 @@ import (
 // ErrRevoked reports that a run did not commit, because its activation was killed.
 var ErrRevoked = errors.New("the activation was killed")
 
+// ErrLate reports that a call was not admitted, because its commit would end after its deadline.
+var ErrLate = errors.New("the commit would be too late")
+
 // A Mode opens the committers of a host.
 type Mode interface {
 	// Open returns the committer of an activation, with the state and the encoded dedup.Meta that

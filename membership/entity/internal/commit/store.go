@@ -168,10 +168,14 @@ func (c *storeCommitter) Admit(ctx context.Context, inv *protocol.Invocation) (f
 		c.progress.Wait()
 	}
 
+	if c.held >= c.mode.MaxHeld {
+		return 0, protocol.ErrShed
+	}
+
 	// Only a key with a commit in flight sheds by its latency. An idle one could otherwise never
 	// correct an estimate that is too high.
-	if c.held >= c.mode.MaxHeld || c.flushing && c.latency.Misses(ctx) {
-		return 0, protocol.ErrShed
+	if c.flushing && c.latency.Misses(ctx) {
+		return 0, ErrLate
 	}
 	return c.latency, nil
 }
