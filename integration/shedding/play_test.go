@@ -34,6 +34,8 @@ type job struct {
 	Group   int // sideWork for a cast or a timer's message
 	Key, ID int
 	Cost    time.Duration
+
+	GiveUp time.Duration // after which a hedged call is canceled; 0 for any other
 }
 
 const sideWork = -1
@@ -198,7 +200,7 @@ func (p *player) attempts(n int, j job) error {
 func (p *player) attempt(ctx context.Context, j job, first bool) error {
 	j.ID = int(p.ids.Add(1))
 	began := p.now()
-	err := p.target.call(ctx, j)
+	err := p.call(ctx, j)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,6 +212,19 @@ func (p *player) attempt(ctx context.Context, j job, first bool) error {
 		t.earliest = min(t.earliest, float64(p.now()-began)/float64(p.groups[j.Group].patience))
 	}
 	return err
+}
+
+// call cancels a hedged call when another server would have answered. That is a failure of the target.
+func (p *player) call(ctx context.Context, j job) error {
+	if j.GiveUp == 0 {
+		return p.target.call(ctx, j)
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(j.GiveUp, cancel)
+	defer timer.Stop()
+	return p.target.call(ctx, j)
 }
 
 func (g group) context() (context.Context, func()) {

@@ -57,9 +57,9 @@ func (r result) total() (sum tally) {
 
 // The total is the main measure, because a full server that serves one group more must serve another less.
 func TestSheddingRarelyDoesHarm(t *testing.T) {
-	var inTotal, inOneGroup int
+	var inTotal, inOneGroup, byEstimate int
 	n := forSeeds(t, testenv.Size(2, 120, 600), func(t *testing.T, seed uint64) {
-		w := draw(seed)
+		w := drawWithHedges(seed)
 		baseline, got := play(t, w, false), play(t, w, true)
 
 		severe := false
@@ -82,11 +82,16 @@ func TestSheddingRarelyDoesHarm(t *testing.T) {
 			t.Logf("%d of %d items fail, and %d without shedding:\n%v", after.failed, after.items, before.failed, w)
 		}
 		if before.failed == 0 && after.failed > 0 {
-			t.Errorf("%d items fail, and none without shedding:\n%v", after.failed, w)
+			t.Logf("%d items fail, and none without shedding:\n%v", after.failed, w)
+			byEstimate++
+			if w.target != "entity" { // that refuses a call shortly before it would time out
+				t.Fail()
+			}
 		}
 	})
 	checkShare(t, "fail more items than without shedding", inTotal, n, 0.03)
 	checkShare(t, "fail a further tenth of one group's items", inOneGroup, n, 0.05)
+	checkShare(t, "fail only with shedding", byEstimate, n, 0.005)
 }
 
 func TestOverloadKeepsTheCapacity(t *testing.T) {

@@ -219,10 +219,11 @@ func (e *entities) configure(c *membership.Config) {
 	c.Interceptors = []transport.Interceptor{{Incoming: e.intercept}}
 }
 
-// intercept hides the verdict of package genserver from the entities of the baseline. A stored one keeps its estimate.
+// intercept hides the verdicts of package genserver from the entities of the baseline. A stored one keeps its estimate.
 func (e *entities) intercept(ctx context.Context, _ transport.RequestInfo) (context.Context, func(error), error) {
 	if !e.sheds {
 		ctx = context.WithValue(ctx, struct{ ShedCall struct{} }{}, nil)
+		ctx = context.WithValue(ctx, struct{ StaleCall struct{} }{}, nil)
 	}
 	return ctx, nil, nil
 }

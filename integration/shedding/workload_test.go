@@ -46,6 +46,7 @@ type group struct {
 	think    time.Duration // between a worker's items
 	limit    string        // "deadline", "cancel", or "none", which leaves the node's CallTimeout
 	patience time.Duration
+	hedges   bool   // they cancel each attempt at some time before its deadline
 	retry    string // "none", "guide" or "immediate"
 	urgent   bool
 	shape    string // of the handler's time: "constant", "exponential", "bimodal" or "pareto"
@@ -91,6 +92,16 @@ func draw(seed uint64) workload {
 	w.oneEvent = d.oneIn(4) && w.fault != "dead"
 	if d.oneIn(5) {
 		w.rolloutAt = times(w.length, 0.1+0.2*d.Float64())
+	}
+	return w
+}
+
+// drawWithHedges is like draw, but a group may also have hedged callers.
+func drawWithHedges(seed uint64) workload {
+	w := draw(seed)
+	d := dice{rand.New(rand.NewPCG(seed, 0))}
+	for i, g := range w.groups {
+		w.groups[i].hedges = g.limit == "deadline" && d.oneIn(6)
 	}
 	return w
 }
@@ -183,7 +194,11 @@ func (w workload) rate(g group) float64 {
 
 // drawJob draws one item of the group with the given index.
 func (w workload) drawJob(d dice, index int) job {
-	j := job{Group: index, Key: d.IntN(w.keys), Cost: w.groups[index].drawCost(d)}
+	g := w.groups[index]
+	j := job{Group: index, Key: d.IntN(w.keys), Cost: g.drawCost(d)}
+	if g.hedges {
+		j.GiveUp = times(g.patience, d.between(0.2, 0.8))
+	}
 	if w.hotKey && d.oneIn(2) {
 		j.Key = 0
 	}
@@ -211,8 +226,8 @@ func (w workload) String() string {
 		w.target, w.keys, w.hotKey, w.slots, w.load, w.length.Round(ms), w.roundTrip.Round(ms/10), w.commit.Round(ms), w.heeds, w.oneEvent)
 	s += fmt.Sprintf("\nbeside %q, fault %q for %v, rollout at %v", w.side, w.fault, w.faultFor.Round(ms), w.rolloutAt.Round(ms))
 	for _, g := range w.groups {
-		s += fmt.Sprintf("\n%s of %d at %.2fx, think %v, %s %v, retry %s, urgent %t, %s %v",
-			g.arrival, g.size, g.load, g.think.Round(ms), g.limit, g.patience.Round(ms), g.retry, g.urgent, g.shape, g.mean.Round(ms/100))
+		s += fmt.Sprintf("\n%s of %d at %.2fx, think %v, %s %v, hedges %t, retry %s, urgent %t, %s %v",
+			g.arrival, g.size, g.load, g.think.Round(ms), g.limit, g.patience.Round(ms), g.hedges, g.retry, g.urgent, g.shape, g.mean.Round(ms/100))
 	}
 	return s
 }
