@@ -158,11 +158,11 @@ func quoteServer(_ context.Context, s *genserver.Server) error {
 	return nil
 }
 
-// successes starts perSecond requests a second, and returns the number that succeed in the 5 s after the first 4 s.
-func successes(perSecond int, request func(context.Context) bool) int {
+// successes starts perSecond requests a second, and returns the number that succeed in the given seconds after the first 4.
+func successes(perSecond, seconds int, request func(context.Context) bool) int {
 	var n atomic.Int64
 	var all sync.WaitGroup
-	for i := range 9 * perSecond {
+	for i := range (4 + seconds) * perSecond {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
@@ -183,8 +183,11 @@ func TestOverloadedWorkerKeepsItsCapacity(t *testing.T) {
 		c.WaitAgree()
 		route := priceRoute(c.Node("n1"))
 
+		// The ten functions waste their runs together, about every 4 s, so the goodput of a few seconds varies widely.
+		const seconds, want = 20, 1900
+
 		var refusals atomic.Int64
-		answers := successes(200, func(context.Context) bool {
+		answers := successes(200, seconds, func(context.Context) bool {
 			w := httptest.NewRecorder()
 			route(w, httptest.NewRequest("GET", "/?item=tea", nil))
 			if w.Code == http.StatusServiceUnavailable {
@@ -192,8 +195,8 @@ func TestOverloadedWorkerKeepsItsCapacity(t *testing.T) {
 			}
 			return w.Body.String() == "3\n"
 		})
-		if answers < 475 || refusals.Load() < 475 {
-			t.Errorf("got %d answers and %d refusals at twice the capacity, want at least 475 of each", answers, refusals.Load())
+		if answers < want || refusals.Load() < want {
+			t.Errorf("got %d answers and %d refusals at twice the capacity, want at least %d of each", answers, refusals.Load(), want)
 		}
 	})
 }
@@ -263,8 +266,8 @@ func TestSlowMemberLeavesTheHealthyOneAlone(t *testing.T) {
 
 		// n3 never replies, so without the bulkhead its calls would take all of the Async functions.
 		var slow sync.WaitGroup
-		slow.Go(func() { successes(400, quote("n3")) })
-		if got := successes(50, quote("n2")); got != 250 {
+		slow.Go(func() { successes(400, 5, quote("n3")) })
+		if got := successes(50, 5, quote("n2")); got != 250 {
 			t.Errorf("%d of the healthy member's 250 calls were answered", got)
 		}
 		slow.Wait()
