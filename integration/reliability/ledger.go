@@ -68,7 +68,7 @@ const intro = `# Reliability
 
 This page records the latest run of each check, with its date. A row says nothing about later changes to the code;
 [the ledger](integration/reliability/ledger.json) has the commit of each run, and all its counts.
-A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation, and the check repeat the passes that failed; the others only tell whether there was one.
+A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation, and the check repeat counts the passes that failed. The others only tell whether there was one.
 A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
 | check | claim | tested with | violations | date |
