@@ -220,16 +220,24 @@ func describe(err error) (code, text string, data []byte) {
 		}
 		return remote.Code, err.Error(), remote.Data
 	}
+	return codeOf(err), err.Error(), nil
+}
+
+// codeOf returns the code of err, without formatting its text. The methods of err may panic.
+func codeOf(err error) string {
+	var remote *Error
 	var c interface{ Code() string }
 	switch {
+	case errors.As(err, &remote):
+		return remote.Code
 	case errors.As(err, &c):
-		code = c.Code()
+		return c.Code()
 	case errors.Is(err, context.DeadlineExceeded):
-		code = "timeout"
+		return "timeout"
 	case errors.Is(err, context.Canceled):
-		code = "canceled"
+		return "canceled"
 	}
-	return code, err.Error(), nil
+	return ""
 }
 
 // panicText describes an error whose method panicked with value.

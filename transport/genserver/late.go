@@ -14,8 +14,22 @@ import (
 // codeEntityShed is the code with which an entity refuses a call. Package entity spells the same code.
 const codeEntityShed = "entity-shed"
 
-// noteFailure records that the call r has failed with err.
-func (r *request) noteFailure(err error) {
+// lateCode returns the code of err if the call r is about to fail with it after half of its time, and otherwise "".
+// It runs the methods of err, so it must precede the end of the call.
+func (r *request) lateCode(state uint32, err error) string {
+	if err == nil || r.budget == 0 || state == shed || !work.IsStale(r.timeLeft(), r.budget) {
+		return ""
+	}
+	if e, ok := err.(*codedError); ok { // see handlerError
+		return e.code
+	}
+
+	defer func() { _ = recover() }() // an error whose method panics has no code
+	return codeOf(err)
+}
+
+// noteFailure records that the call r has failed. code is the result of lateCode.
+func (r *request) noteFailure(code string) {
 	state := r.state.Load()
 	if r.budget == 0 || state == shed {
 		return
@@ -26,25 +40,29 @@ func (r *request) noteFailure(err error) {
 		return
 	}
 
-	code, _, _ := describe(err)
 	if code == codeEntityShed {
 		// The entity's estimate does not know the way back to the caller, which only a margin can learn.
-		r.ep.beginShedding()
-		return
-	}
-	if !work.IsNearlyOver(left, r.budget) || left > 0 && !isForLackOfTime(state, code) {
+		r.ep.beginShedding().timedOut.Store(true)
 		return
 	}
 
-	r.mark(markLate)
+	isLate := work.IsNearlyOver(left, r.budget) && (left <= 0 || isForLackOfTime(state, code))
+	if isLate {
+		r.mark(markLate)
+	}
 	if r.isLongPoll() {
 		return
 	}
-	r.noteTimeout(left)
+
+	// The caller or the handler may have a limit of its own, which ends before the deadline; see collapse.
+	mayBeLate := state == canceled || work.IsLastMoment(left, r.budget)
+	if isLate || mayBeLate {
+		r.noteLoss(left, isLate)
+	}
 
 	// A handler that defers its reply itself may intend a timeout.
 	isDeferred := r.marks.Load()&(markDeferred|markWorked) == markDeferred
-	if !isDeferred {
+	if isLate && !isDeferred {
 		r.ep.late.Add(1)
 		r.ep.watchLoad()
 	}
@@ -76,10 +94,10 @@ func (w *replyWatch) noteReply(r *request) {
 	w.replies.Add(r.more.call, r.deadline, r.budget)
 }
 
-func (w *replyWatch) wasLate(call transport.CallRef, now int64) bool {
+func (w *replyWatch) judge(call transport.CallRef, now int64) (stale, late bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.replies.WasLate(call, now)
+	return w.replies.Judge(call, now)
 }
 
 // noteStaleRun records that the stale call r runs for a reply of ep.
@@ -96,13 +114,18 @@ func (ep *endpoint) noteStaleRun(r *request) {
 // long for every event, so the last stale run stands in for that call's.
 func (ep *endpoint) noteUnwantedReply(call transport.CallRef) {
 	watch := ep.replyWatch.Load()
-	if watch == nil || !watch.wasLate(call, ep.deadlines.now()) {
+	if watch == nil {
+		return
+	}
+	r := watch.lastStale.Load()
+	sh := r.ep.shedder.Load()
+	stale, late := watch.judge(call, ep.deadlines.now())
+	if sh == nil || !stale || !sh.countsAsWaste(late) {
 		return
 	}
 
-	r := watch.lastStale.Load()
 	wasBlamed := r.marks.Or(markBlamed)&markBlamed != 0
-	if sh := r.ep.shedder.Load(); sh != nil && !wasBlamed {
+	if !wasBlamed {
 		sh.noteWaste(r)
 	}
 }

@@ -23,6 +23,10 @@ func IsStale(left, budget int64) bool { return left < budget/2 }
 // deadline, and a handler may notice that first.
 func IsNearlyOver(left, budget int64) bool { return left < budget/8 }
 
+// IsLastMoment reports whether a call is in the last sixteenth of its budget. Any error may then be a backend's way to
+// report the deadline.
+func IsLastMoment(left, budget int64) bool { return left < budget/16 }
+
 // HasRunOut reports whether a call's time is over, within the error of two nodes' timers and the jitter between them.
 func HasRunOut(left, budget int64) bool { return left < budget/64+int64(time.Millisecond) }
 

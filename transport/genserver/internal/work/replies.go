@@ -21,14 +21,17 @@ func (r *Replies[Call]) Add(call Call, deadline, budget int64) {
 	r.added++
 }
 
-// WasLate reports whether a call that is canceled now, after its reply, has timed out.
-func (r *Replies[Call]) WasLate(call Call, now int64) bool {
+// Judge reports whether a call that is canceled now, after its reply, has used half of its time, and whether it has
+// timed out.
+func (r *Replies[Call]) Judge(call Call, now int64) (stale, late bool) {
 	for i := range min(r.added, maxReplies) {
 		if e := &r.latest[i]; e.call == call {
-			return IsNearlyOver(e.deadline-now, e.budget)
+			left := e.deadline - now
+			return IsStale(left, e.budget), IsNearlyOver(left, e.budget)
 		}
 	}
 
 	// A margin that is too wide costs a few refusals, whereas one that is too narrow wastes every run.
-	return r.added > maxReplies
+	mayBeForgotten := r.added > maxReplies
+	return mayBeForgotten, mayBeForgotten
 }

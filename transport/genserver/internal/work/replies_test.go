@@ -12,22 +12,23 @@ func TestReplies(t *testing.T) {
 		name        string
 		added, call int // the calls count from 1
 		now         int64
-		late        bool
+		stale, late bool
 	}{
-		{"canceled at the deadline", 3, 2, 1000, true},
-		{"somewhat before it", 3, 2, 901, true},
-		{"with ample time left", 3, 2, 900, false},
-		{"answered before the first record", 3, 0, 1000, false},
-		{"the oldest record", 300, 45, 500, false},
-		{"forgotten", 300, 44, 500, true},
+		{"canceled at the deadline", 3, 2, 1000, true, true},
+		{"somewhat before it", 3, 2, 901, true, true},
+		{"with ample time left", 3, 2, 900, true, false},
+		{"within half of its time", 3, 2, 600, false, false},
+		{"answered before the first record", 3, 0, 1000, false, false},
+		{"the oldest record", 300, 45, 500, false, false},
+		{"forgotten", 300, 44, 500, true, true},
 	}
 	for _, tt := range tests {
 		var replies work.Replies[int]
 		for i := range tt.added {
 			replies.Add(i+1, deadline, budget)
 		}
-		if got := replies.WasLate(tt.call, tt.now); got != tt.late {
-			t.Errorf("%s: WasLate = %t", tt.name, got)
+		if stale, late := replies.Judge(tt.call, tt.now); stale != tt.stale || late != tt.late {
+			t.Errorf("%s: Judge = %t, %t", tt.name, stale, late)
 		}
 	}
 }
