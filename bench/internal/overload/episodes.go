@@ -98,26 +98,33 @@ func (b bench) stall() report.Work {
 // slowMember measures how much a slow worker harms the calls to a healthy one behind the same first stage.
 func (b bench) slowMember() report.Work {
 	const name = "answered calls of a healthy member beside a slow one"
+	const latency = "their median latency, "
 	goal := report.MinRate(95, "%")
 	run := func() ([]report.Row, error) {
 		guide := b.withSlowMember("a bound for each member", stage{Kind: front, MaxAsync: 256, PerMember: 32})
 		shared := b.withSlowMember("one shared bound", stage{Kind: front, MaxAsync: 32})
-		answered, err := runAll(append(both(guide), trial{Ours, shared}), func(s *deployment) (float64, error) {
+		healthy, err := runAll(append(both(guide), trial{Ours, shared}), func(s *deployment) (outcomes, error) {
 			load := phase{0.5 * s.capacity(), 12 * s.deadline}
 			var slow sync.WaitGroup
 			defer slow.Wait()
 			slow.Go(func() { offer(2, func() error { return s.call(request{Worker: 1}) }, load) })
 
-			steady := offer(1, s.callFirst, load).where(func(o outcome) bool { return o.began >= 4*s.deadline })
-			return 100 * steady.count(outcome.answered) / float64(len(steady)), nil
+			return offer(1, s.callFirst, load).where(func(o outcome) bool { return o.began >= 4*s.deadline }), nil
 		})
 		if err != nil {
 			return nil, err
 		}
 
-		row := newRow(name+", "+guide.name, "%", answered[0], answered[1])
-		b.check(&row, goal)
-		return []report.Row{row, newRow(name+", "+shared.name, "%", answered[2], answered[1])}, nil
+		ours, grpc, oursShared := healthy[0], healthy[1], healthy[2]
+		percent := func(all outcomes) float64 { return 100 * all.count(outcome.answered) / float64(len(all)) }
+		answered := newRow(name+", "+guide.name, "%", percent(ours), percent(grpc))
+		b.check(&answered, goal)
+
+		return []report.Row{
+			answered,
+			newRow(latency+guide.name, "ms", ours.medianLatency(), grpc.medianLatency()),
+			newRow(latency+shared.name, "ms", oursShared.medianLatency(), grpc.medianLatency()),
+		}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{goal.String()}}
 }
