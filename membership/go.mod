@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270104060436-9fb7f0ee6e57
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270104094648-11e1e2f0333b
+	github.com/clusterluck/clusterluck v0.0.0-20270104191036-0d97c0ee5b63
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270104191036-0d97c0ee5b63
 	github.com/zeebo/xxh3 v1.2.1
 )
 
