@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,13 +18,28 @@ func TestFloorsNameRowsOfThePages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		data, _ := os.ReadFile("../../../docs/benchmarks/data/" + f.group + ".csv") // a table need not have one
 		onPage := regexp.MustCompile(`(?m)^\| (?:` + f.rows + `) \|`).Match(page)
-		inData := regexp.MustCompile(`(?m)^"?(?:` + f.rows + `)"?,clusterluck,`).Match(data)
+		inData := regexp.MustCompile(`(?m)^"?(?:` + f.rows + `)"?,clusterluck,`).Match(dataOf(t, f.group))
 		if !onPage && !inData {
 			t.Errorf("the page of %s has no row %q", f.group, f.rows)
 		}
 	}
+}
+
+// dataOf returns the data files of all tables of a group.
+func dataOf(t *testing.T, group string) (all []byte) {
+	names, err := filepath.Glob("../../../docs/benchmarks/data/" + group + ".*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, data...)
+	}
+	return all
 }
 
 func TestExitStatusFollowsTheFloors(t *testing.T) {
