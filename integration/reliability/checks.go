@@ -137,7 +137,7 @@ var checks = []check{
 	{name: "repeat",
 		what:    "The tests of `go test work` pass every time, also while they are starved of CPU",
 		command: "scripts/repeat.sh",
-		shown:   "{passes of all} passes of all packages, {passes of servers} of genserver, membership and service, {passes of entity} of entity's quick tests"},
+		shown:   "passes: {passes of all} of all packages, {passes of servers} of genserver, membership and service, {passes of entity} of entity's quick tests"},
 	{name: "injected-bugs", alias: "planted",
 		what:    "Each bug injected into membership is found by every check that should find it",
 		command: "go test -count=1 -v -timeout 1h -tags inject ./membership/internal/plant",
