@@ -110,6 +110,7 @@ func TestForkRegressions(t *testing.T) {
 		"a node that has just started is met across a fork":     1798905731,
 		"a reload drops the insertion that undid a removal":     1798931810,
 		"a node that stays out refers the client":               909608918024,
+		"a Fork arrives as a zone is declared again":            637461524264,
 	} {
 		if failure := playStrictly(family(t, "forks").Draw(seed)); failure != nil {
 			t.Errorf("%s: %v", name, failure)

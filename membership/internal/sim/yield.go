@@ -50,8 +50,7 @@ func (r *Run) sharesID(h *world.Host) bool {
 // members violates nothing, and the run counts as [Stats.Misjudged].
 func (r *Run) checkYield(h *world.Host, v *view, m *message.Fork) {
 	own, _ := v.entries.Get(h.Node)
-	yields := own.Present(v.policy) && (v.node.Alone() || v.node.Writing() && !v.writing)
-	if !yields {
+	if !own.Present(v.policy) || !v.node.Alone() && !v.beginsOwnEviction(h.Node) {
 		return
 	}
 	r.Stats.SideChanges++
@@ -81,4 +80,15 @@ func (r *Run) checkYield(h *world.Host, v *view, m *message.Fork) {
 		r.Stats.Misjudged = 1
 		r.world.Logf("%s left a side of %d members for one of %d, and knew of %d", h.Node, len(actual), reported, len(known))
 	}
+}
+
+// beginsOwnEviction reports whether the node has staged its own tombstone in this step. Another write can begin in the
+// same step, such as the repeated declaration of its zone.
+func (v *view) beginsOwnEviction(id string) bool {
+	if v.writing || !v.node.Writing() {
+		return false
+	}
+	table := v.node.KnownTable()
+	staged, _ := table.Get(id)
+	return !staged.Present(v.policy)
 }
