@@ -10,9 +10,10 @@
 #   servers  packages genserver, membership and service    5 * PASSES
 #   entity   package entity's that take under QUICK        20 * PASSES
 #
-# QUICK is in seconds, and is 0.2 by default. Odd passes run two packages at once. Even passes run six, which
-# starves them of CPU as a busy machine does. The output of each failure stays in the directory OUT, which is
-# a new temporary one by default. The last lines give the counts as JSON, for RELIABILITY.md.
+# QUICK is in seconds, and is 0.2 by default. In the first half of a group's passes, two test programs run at once.
+# In the second half six do, which starves them of CPU as a busy machine does. The output of each failure stays in
+# the directory OUT, which is a new temporary one by default. The last lines give the counts as JSON, for
+# RELIABILITY.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -46,29 +47,46 @@ run_tests() {
 	(cd "$1" && "$bin/${1//\//_}.test" -test.timeout 10m -test.paniconexit0 "${@:2}")
 }
 
-# run_logged LABEL PATTERN DIR runs the tests that match the pattern, and keeps their output if they fail.
+# run_logged GROUP PATTERN PASS DIR runs the tests that match the pattern. If they fail, it keeps their output, and
+# adds the pass to the group's list of failures.
 run_logged() {
-	local log=$out/$1-${3//\//_}.log
-	if run_tests "$3" -test.run "$2" >"$log" 2>&1; then
+	local group=$1 pattern=$2 pass=$3 dir=$4
+	local log=$out/$group-$pass-${dir//\//_}.log
+	if run_tests "$dir" -test.run "$pattern" >"$log" 2>&1; then
 		rm "$log"
+		echo "$group, pass $pass: ok $dir"
 		return
 	fi
-	echo "FAIL $3: $log"
-	grep -aE '^(--- FAIL|panic|fatal error)' "$log" | head -n 5
-	return 1
+
+	echo "$pass" >>"$bin/$group.failed"
+	echo "$group, pass $pass: FAIL $dir: $log"
+	grep -aE -m 5 '^(--- FAIL|panic|fatal error)' "$log" || true
 }
 export -f run_tests run_logged
 export bin out
 
+# run_passes GROUP PATTERN JOBS FIRST LAST DIR... runs a range of passes, with JOBS test programs at once. The passes
+# share one queue, so that a group of few packages is starved too, and no core waits for the end of a pass.
+run_passes() {
+	local group=$1 pattern=$2 jobs=$3 first=$4 last=$5 pass dir
+	[ "$first" -le "$last" ] || return 0
+	for ((pass = first; pass <= last; pass++)); do
+		for dir in "${@:6}"; do
+			echo "$pass $dir"
+		done
+	done | xargs -P "$jobs" -n 2 bash -c 'run_logged "$@"' - "$group" "$pattern"
+}
+
 # repeat GROUP COUNT PATTERN DIR... makes the passes of a group, and adds their result to the summary.
 repeat() {
-	local group=$1 count=$2 pattern=$3 pass failed=0
-	for ((pass = 1; pass <= count; pass++)); do
-		printf '%s\n' "${@:4}" |
-			xargs -P $((pass % 2 ? 2 : 6)) -n 1 bash -c 'run_logged "$@"' - "$group-$pass" "$pattern" ||
-			failed=$((failed + 1))
-		echo "$group: pass $pass of $count has ended"
-	done
+	local group=$1 count=$2 pattern=$3 failed
+	local half=$(((count + 1) / 2))
+	: >"$bin/$group.failed"
+
+	run_passes "$group" "$pattern" 2 1 "$half" "${@:4}"
+	run_passes "$group" "$pattern" 6 $((half + 1)) "$count" "${@:4}"
+
+	failed=$(($(sort -u "$bin/$group.failed" | wc -l)))
 	summary+=$'\n'"$group: $failed of $count passes failed"
 	counts+=$'\n'"{\"passes of $group\":$count,\"violations\":$failed}"
 	[ $failed = 0 ] || code=1
