@@ -35,18 +35,32 @@ func TestPeersThatDoNotReadAreDisconnected(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	const monitors = 30_000
+
+	// The limits apply to the batch that is being filled, and the writer may have taken a full one before it
+	// blocked. Each output therefore exceeds twice its limit, plus the sockets' buffers.
+	const (
+		monitors = 50_000  // of 1 KiB each, against 16 MiB
+		calls    = 110_000 // 1,100 replies fill a batch, and about 47,000 errors then reach its limit
+	)
 	tests := []struct {
 		name   string
 		stream []byte
 		opens  int // number of monitors that the stream opens
 	}{
 		{"news of servers that end", flood(monitors, func(i int) wire.Msg { return named(wire.KindMonitor, "wall", wire.Msg{Corr: uint64(i)}) }), monitors},
-		{"answers, and calls that fail for want of room", flood(60_000, func(i int) wire.Msg { return named(wire.KindCall, "talker", wire.Msg{Corr: uint64(i), TTL: 60_000}) }), 0},
+		{"answers, and calls that fail for want of room", flood(calls, func(i int) wire.Msg { return named(wire.KindCall, "talker", wire.Msg{Corr: uint64(i), TTL: 60_000}) }), 0},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			victim := node(t, "victim", func(c *transport.Config) { c.Window, c.PingTimeout = 256<<10, time.Hour })
+			var cause atomic.Pointer[error]
+			victim := node(t, "victim", func(c *transport.Config) {
+				c.Window, c.PingTimeout = 256<<10, time.Hour
+				c.OnEvent = func(e transport.Event) {
+					if e.Kind == transport.LinkDown {
+						cause.Store(&e.Err)
+					}
+				}
+			})
 			w := newWall()
 			victim.Register("wall", w)
 			victim.Register("talker", talker(60<<10))
@@ -56,6 +70,11 @@ func TestPeersThatDoNotReadAreDisconnected(t *testing.T) {
 			await(t, "the monitors are there", func() bool { return transport.Watchers(victim) >= tt.opens })
 			victim.Unregister("wall", w, errors.New(strings.Repeat("x", wire.TextMax)))
 			awaitLinks(t, victim, 0)
+
+			await(t, "the link's end is reported", func() bool { return cause.Load() != nil })
+			if err := *cause.Load(); err == nil || !strings.Contains(err.Error(), "peer is not reading") {
+				t.Errorf("the link ended with %v, want the limit of the send buffer", err)
+			}
 		})
 	}
 }
