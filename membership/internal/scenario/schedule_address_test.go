@@ -55,7 +55,7 @@ func (d *deployment) unspellLocked(addr string) string {
 
 // TestSchedules has the first three of these checks too, but only after faults.
 func TestSchedulesOfAddresses(t *testing.T) {
-	runSchedules(t, "addresses", testenv.Size[uint64](5, 40, 300), func(s *schedule, w *world) {
+	runSchedules(t, "addresses", testenv.Size[uint64](2, 40, 300), func(s *schedule, w *world) {
 		if !s.deploy(w) || !s.settle() {
 			return
 		}

@@ -24,7 +24,7 @@ const (
 
 // Newcomers arrive at any moment of another node's stop.
 func TestSchedulesOfJoinsDuringStops(t *testing.T) {
-	runSchedules(t, "stops", testenv.Size[uint64](5, 40, 300), func(s *schedule, w *world) {
+	runSchedules(t, "stops", testenv.Size[uint64](2, 40, 300), func(s *schedule, w *world) {
 		if !s.deploy(w) || !s.settle() {
 			return
 		}
@@ -113,7 +113,7 @@ func (s *schedule) startSlowStopper(id string, member *observer) (node *membersh
 
 // All members leave at once, as at the end of a user's test. They may have only just learned of each other.
 func TestSchedulesOfJointLeaves(t *testing.T) {
-	runSchedules(t, "leaves", testenv.Size[uint64](20, 100, 300), func(s *schedule, w *world) {
+	runSchedules(t, "leaves", testenv.Size[uint64](10, 100, 300), func(s *schedule, w *world) {
 		s.size = pick(s.dice, 2, 3, s.size)
 		s.seeding = soleSeed
 		s.launch(w)

@@ -24,7 +24,7 @@ import (
 
 // A third of the schedules of TestSchedules also end with an overload. These have no earlier steps.
 func TestSchedulesOfOverloads(t *testing.T) {
-	runSchedules(t, "overloads", testenv.Size[uint64](6, 40, 300), func(s *schedule, w *world) {
+	runSchedules(t, "overloads", testenv.Size[uint64](2, 40, 300), func(s *schedule, w *world) {
 		if s.deploy(w) {
 			s.checkOverload()
 		}

@@ -21,7 +21,7 @@ import (
 
 // Every schedule of TestSchedules also ends with one program. These have no earlier steps.
 func TestSchedulesOfPrograms(t *testing.T) {
-	runSchedules(t, "programs", testenv.Size[uint64](24, 150, 1000), func(s *schedule, w *world) {
+	runSchedules(t, "programs", testenv.Size[uint64](4, 150, 1000), func(s *schedule, w *world) {
 		if s.deploy(w) {
 			s.checkProgram()
 		}

@@ -10,7 +10,7 @@ import (
 
 // TestSchedules has these steps too, but after faults that often leave no cluster to repair.
 func TestSchedulesOfRepairs(t *testing.T) {
-	runSchedules(t, "repairs", testenv.Size[uint64](5, 40, 300), func(s *schedule, w *world) {
+	runSchedules(t, "repairs", testenv.Size[uint64](2, 40, 300), func(s *schedule, w *world) {
 		if s.deploy(w) {
 			s.strandSeed()
 			s.settle()

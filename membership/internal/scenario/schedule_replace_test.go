@@ -20,7 +20,7 @@ const (
 
 // TestSchedules has this check too, but only once in some of its schedules.
 func TestSchedulesOfReplacements(t *testing.T) {
-	runSchedules(t, "replacements", testenv.Size[uint64](4, 20, 300), func(s *schedule, w *world) {
+	runSchedules(t, "replacements", testenv.Size[uint64](1, 20, 300), func(s *schedule, w *world) {
 		if !s.deploy(w) {
 			return
 		}

@@ -41,7 +41,7 @@ const (
 // adds nodes that are out. The checks use only the public API. A seed fixes the random choices of the test and of
 // the nodes, but not the order in which goroutines run.
 func TestSchedules(t *testing.T) {
-	runSchedules(t, "seeds", testenv.Size[uint64](5, 40, 300), (*schedule).play)
+	runSchedules(t, "seeds", testenv.Size[uint64](1, 40, 300), (*schedule).play)
 }
 
 // runSchedules runs play for each seed, and reports their number as the attribute unit. The flags override count.

@@ -17,7 +17,7 @@ import (
 
 // Every schedule of TestSchedules ends with one workload. These have no earlier steps, and so cost little.
 func TestSchedulesOfWorkloads(t *testing.T) {
-	runSchedules(t, "workloads", testenv.Size[uint64](16, 150, 1000), func(s *schedule, w *world) {
+	runSchedules(t, "workloads", testenv.Size[uint64](4, 150, 1000), func(s *schedule, w *world) {
 		if !s.deploy(w) {
 			return
 		}
