@@ -72,10 +72,7 @@ var replicaShapes = [...]replicaShape{
 // time in which a lone instance notices a separated one, and calls that overlap with a write of a separated
 // instance. A slow call can keep losing those, and then fails.
 func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
-	first, last := seedRange(testenv.Size[uint64](uint64(len(replicaShapes)), 200, 1000))
-	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 {
-		last = first + 1
-	}
+	first, last := seedRange(testenv.Size[uint64](2, 200, 1000))
 	totals := make(map[string]int)
 	for seed := first; seed <= last; seed++ {
 		shape := replicaShapes[seed%uint64(len(replicaShapes))]
