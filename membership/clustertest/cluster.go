@@ -70,6 +70,7 @@ type node struct {
 	foreign string // the Dir that Config.Node set, if it is outside dir
 	client  bool
 	minimum int // its Config.MinMembers
+	process *process
 	live    *membership.Cluster
 	servers []*genserver.Server
 }
@@ -227,6 +228,7 @@ func (c *Cluster) add(n *node) *membership.Cluster {
 // start starts a node and the servers on it.
 func (c *Cluster) start(n *node) *membership.Cluster {
 	c.t.Helper()
+	n.process = new(process) // first, because the test may end in Config.Node
 	config := membership.Config{ID: n.id, Addr: n.id + ":7022", Cookie: c.cookie, Network: c.network.Host(n.id), Dir: n.dir}
 	config.EncodeLocal = c.config.EncodeLocal
 	if n.client {
@@ -237,6 +239,9 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	}
 	if n.client {
 		config.Dir, config.Weight, config.Meta, config.Eviction, config.Sign = "", 0, nil, membership.Eviction{}, nil
+	}
+	if config.Network != nil {
+		n.process.Network, config.Network = config.Network, n.process
 	}
 	n.foreign, n.minimum = "", config.MinMembers
 	if in, err := filepath.Rel(n.dir, config.Dir); config.Dir != "" && (err != nil || !filepath.IsLocal(in)) {
@@ -289,6 +294,7 @@ func (c *Cluster) Kill(ids ...string) {
 // kill stops nodes and their servers, and waits for them to exit.
 func (c *Cluster) kill(nodes []*node) {
 	for _, n := range nodes {
+		n.process.killed.Store(true)
 		c.network.Kill(n.id)
 	}
 	for _, n := range nodes {

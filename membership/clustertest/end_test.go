@@ -1,8 +1,10 @@
 package clustertest_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,4 +122,20 @@ func startOnEach(t *testing.T, c *clustertest.Cluster, start clustertest.StartFu
 		t.Cleanup(s.Kill)
 	}
 	return c
+}
+
+// A killed node's listener fails a moment before the node is aborted. A real process would be gone by then.
+func TestKilledNodesLogNoError(t *testing.T) {
+	var output bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelError}))
+	config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = logger }}
+
+	synctest.Test(t, func(t *testing.T) {
+		c := config.New(t, 6)
+		c.Kill("n1", "n2", "n3") // the end of the test kills the others
+	})
+
+	if output.Len() > 0 {
+		t.Errorf("the nodes logged errors:\n%s", &output)
+	}
 }
