@@ -58,8 +58,8 @@ run_logged() {
 		return
 	fi
 
-	echo "$pass" >>"$bin/$group.failed"
 	echo "$group, pass $pass: FAIL $dir: $log"
+	echo "$pass" >>"$bin/$group.failed" || exit 255 # stops xargs and the script, which would otherwise pass
 	grep -aE -m 5 '^(--- FAIL|panic|fatal error)' "$log" || true
 }
 export -f run_tests run_logged
