@@ -104,9 +104,9 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // The seed determines the configuration and the random choices of the test and of the nodes, but not
 // the order in which goroutines run, so repeat a failed seed with -count.
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
-	first, last := seedRange(1000)
-	if !testenv.Long() && *scheduleSeed == 0 && *schedules == 0 {
-		first, last = first+2, first+6 // seeds 3 to 7 have every model and mode, and faults, but no long job
+	first, last := seedRange(testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
+	if !testenv.Long() && *scheduleSeed == 0 && *schedules == 0 && first == 1 {
+		first, last = 3, 7 // these have every model and mode, and faults, but no long job
 	}
 	totals := make(map[string]int)
 	for seed := first; seed <= last; seed++ {
