@@ -2,7 +2,8 @@ package genserver
 
 import "sync/atomic"
 
-// collapseScore is the number by which the lost stale runs must come to exceed the others.
+// collapseScore is the number by which the lost stale runs must come to exceed the others. A lost run that began at
+// a score of 0 counts twice, so half as many suffice if they run concurrently.
 const collapseScore = 96
 
 // A collapse detects that most of a server's stale runs are lost before their deadlines. Its callers or handlers then
