@@ -59,7 +59,7 @@ run_logged() {
 	fi
 
 	echo "$group, pass $pass: FAIL $dir: $log"
-	echo "$pass" >>"$bin/$group.failed" || exit 255 # stops xargs and the script, which would otherwise pass
+	echo "$pass" >>"$bin/$group.failed" || return 1 # fails xargs and thus the script, which would otherwise pass
 	grep -aE -m 5 '^(--- FAIL|panic|fatal error)' "$log" || true
 }
 export -f run_tests run_logged
