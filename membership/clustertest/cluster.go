@@ -141,7 +141,7 @@ func (c *Cluster) end() {
 }
 
 // Network returns the in-memory network, for injecting other kinds of faults. Its host
-// names are the node IDs.
+// names are the node IDs. Its Kill method does not stop a node; use [Cluster.Kill] for that.
 func (c *Cluster) Network() *transporttest.Network { return c.network }
 
 // Nodes returns the running nodes, in the order in which they were added. It omits

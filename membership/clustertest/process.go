@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A process is the network of one run of a node. A kill closes the node's listener before it aborts the node, so
-// that the node can send nothing more. The process hides that interval, in which the node would log an error.
+// A process wraps the network for one run of a node. Cluster.kill kills the node's host before it aborts the node, so
+// that the node can send nothing more. In between, the node would log its closed listener as an error.
 type process struct {
 	transport.Network
 	killed atomic.Bool
