@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -284,11 +285,12 @@ func TestIdleLinksHoldNoReadBuffer(t *testing.T) {
 	}
 }
 
-// goroutines returns the number of live goroutines, from a stack dump. runtime.NumGoroutine can also count one that has just
-// exited.
+// goroutines returns the number of the bubble's goroutines once all are blocked. It reads a stack dump, because
+// runtime.NumGoroutine also counts those of earlier tests, which can end at any time.
 func goroutines() int {
+	synctest.Wait()
 	buf := make([]byte, 1<<20)
-	return bytes.Count(buf[:runtime.Stack(buf, true)], []byte("\ngoroutine ")) + 1 // the first has no preceding newline
+	return bytes.Count(buf[:runtime.Stack(buf, true)], []byte(", synctest bubble "))
 }
 
 // An idle link has one goroutine at each end.

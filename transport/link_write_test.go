@@ -92,7 +92,11 @@ func TestOverflowingRepliesFailOnlyTheirCalls(t *testing.T) {
 			b.Cast(w.t.Context(), "a", "busy", body("wait"))
 			<-busy.reached // a's reader is now blocked
 			ends := make(chan error, calls)
-			for range calls {
+			for i := range calls {
+				// The first replies block the writer. Otherwise it could start late, with a batch of up to 64 MiB.
+				if i == calls/10 {
+					settle()
+				}
 				go func() {
 					got, err := a.Call(w.t.Context(), "b", "talker", body("x"))
 					if err == nil && len(got.Body) != int(size) {
