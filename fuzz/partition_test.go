@@ -1,7 +1,5 @@
 package fuzz_test
 
-//lint:file-ignore SA1019 Rebalance is deprecated, but its results are frozen.
-
 import (
 	"fmt"
 	"maps"
@@ -162,7 +160,7 @@ func movesFault(was, now *hashring.PartitionTable, moves []hashring.PartitionMov
 // of the nodes never matters.
 func TestPartitionTablesAreEven(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(800, 8))
-	props.Property("new and rebalanced", prop.ForAll(func(seed uint64) string {
+	props.Property("new and reassigned", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes, partitions, replicas := drawNodes(rng, 20), 1+rng.IntN(1<<rng.IntN(9)), 1+rng.IntN(7)
 		reversed := func() []hashring.Node {
@@ -178,16 +176,18 @@ func TestPartitionTablesAreEven(t *testing.T) {
 			if table.Fingerprint() != twin.Fingerprint() {
 				return "the order of the nodes changes the table"
 			}
-			if same, moves, _ := table.Rebalance(reversed()); len(moves) > 0 || same.Fingerprint() != table.Fingerprint() {
-				return fmt.Sprintf("rebalancing over the same nodes changes the table: %v", moves)
+			if same, moves, _ := table.Reassign(reversed()); len(moves) > 0 || same.Fingerprint() != table.Fingerprint() {
+				return fmt.Sprintf("reassigning over the same nodes changes the table: %v", moves)
 			}
 			nodes = changed(rng, nodes, 20)
-			next, moves, err := table.Rebalance(nodes)
+			next, moves, err := table.Reassign(nodes)
 			if fault := movesFault(table, testenv.Must(next, err), moves); fault != "" {
 				return fault
 			}
-			table = next
-			twin, _, _ = twin.Rebalance(reversed())
+			// The second call evens out the owners.
+			table, _, _ = next.Reassign(nodes)
+			twin, _, _ = twin.Reassign(reversed())
+			twin, _, _ = twin.Reassign(reversed())
 		}
 		return ""
 	}, gen.UInt64()))
@@ -244,13 +244,13 @@ func leastCost(was *hashring.PartitionTable, nodes []hashring.Node, cost func(co
 	return least
 }
 
-func TestRebalanceMovesTheMinimum(t *testing.T) {
+func TestReassignMovesTheMinimum(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(2000, 8))
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		was := testenv.Must(hashring.NewPartitionTable(drawNodes(rng, 5), 1+rng.IntN(9), 1+rng.IntN(4)))
 		nodes := changed(rng, was.Nodes(), 5)
-		_, moves, err := was.Rebalance(nodes)
+		_, moves, err := was.Reassign(nodes)
 		copies := slices.DeleteFunc(testenv.Must(moves, err), func(m hashring.PartitionMove) bool { return m.To == "" })
 		if want := leastCost(was, nodes, func(copies int) int { return copies }); len(copies) != want {
 			return fmt.Sprintf("%v to %v: %d new replicas, want %d", was.Nodes(), nodes, len(copies), want)

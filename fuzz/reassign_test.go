@@ -1,7 +1,5 @@
 package fuzz_test
 
-//lint:file-ignore SA1019 Rebalance is deprecated, but its results are frozen.
-
 import (
 	"fmt"
 	"math"
@@ -222,10 +220,6 @@ func reassignFault(was, now *hashring.PartitionTable, moves []hashring.Partition
 		if !slices.Equal(ids[:len(kept)], kept) {
 			return fmt.Sprintf("partition %d is on %v, which does not start with the survivors %v", p, ids, kept)
 		}
-	}
-	_, fewest, err := was.Rebalance(active)
-	if len(moves) != len(testenv.Must(fewest, err)) {
-		return fmt.Sprintf("got %d moves, but Rebalance needs %d", len(moves), len(fewest))
 	}
 
 	// The second step evens out the owners, and a third changes nothing.

@@ -126,7 +126,7 @@ func NewSeededPartitionTable(nodes []Node, partitions, replicas int, seed uint64
 	if err != nil {
 		return nil, fmt.Errorf("hashring: partition table: %w", err)
 	}
-	t.fill(sorted, rows{})
+	t.fill(sorted)
 	return t, nil
 }
 
@@ -166,42 +166,15 @@ func checkTableSize(partitions, replicas int) error {
 	return nil
 }
 
-// fill assigns the partitions, keeping as many as possible of the replicas in was, whose
-// nodes are places in sorted.
-func (t *PartitionTable) fill(sorted []placedNode, was rows) {
+// fill assigns the partitions to the nodes, which are given in the order that breaks ties.
+func (t *PartitionTable) fill(sorted []placedNode) {
 	if len(sorted) == 0 {
 		return
 	}
-	t.held = assign(sorted, func(i int) string { return t.nodes[sorted[i].index].Zone }, t.partitions, t.held.width, was)
+	t.held = assign(sorted, func(i int) string { return t.nodes[sorted[i].index].Zone }, t.partitions, t.held.width, rows{})
 	for i, node := range t.held.nodes {
 		t.held.nodes[i] = sorted[node].index
 	}
-}
-
-// Rebalance returns a table with the same numbers of partitions and replicas over a new
-// list of nodes, and the moves that lead to it; see [PartitionTable.Moves]. No table
-// that follows the rules for zones and replica shares needs fewer new replicas. Given
-// those replicas, Rebalance also changes as few owners as possible. It does not change t.
-//
-// Rebalance may give a partition an owner that has no copy of it yet, and may move several
-// replicas of one partition at once.
-//
-// The result depends only on t and the set of nodes. Because it depends on t, it differs
-// from that of [NewPartitionTable]: compute it in one place and distribute it, or have
-// every process apply the same changes in the same order.
-//
-// Its guarantees, cost and errors are those of NewPartitionTable.
-//
-// Deprecated: Use [PartitionTable.Reassign], which moves as few replicas and prefers owners
-// that have the data, or a [Planner] if the data takes time to copy.
-func (t *PartitionTable) Rebalance(nodes []Node) (*PartitionTable, []PartitionMove, error) {
-	next, sorted, err := newPartitionTable(nodes, t.partitions, t.replicas, t.seed)
-	if err != nil {
-		return nil, nil, fmt.Errorf("hashring: rebalance: %w", err)
-	}
-	next.fill(sorted, t.renumbered(len(sorted), func(i int) string { return sorted[i].id }))
-	moves, err := t.Moves(next)
-	return next, moves, err
 }
 
 // renumbered returns the rows of t in terms of another list of n nodes, with noNode for

@@ -80,11 +80,8 @@ func TestDerivedTablesKeepTheSeed(t *testing.T) {
 	nodes := zoned(5, 1, 1)
 	table := seededTable(t, nodes[:4], 64, 2, 7)
 	next, _ := reassigned(t, table, nodes)
-	rebalanced, _, err := table.Rebalance(nodes)
-	for _, derived := range []*hashring.PartitionTable{next, testenv.Must(rebalanced, err)} {
-		if derived.Seed() != 7 || derived.Partition("key") != table.Partition("key") {
-			t.Errorf("%v has the key in partition %d, want %d", derived, derived.Partition("key"), table.Partition("key"))
-		}
+	if next.Seed() != 7 || next.Partition("key") != table.Partition("key") {
+		t.Errorf("%v has the key in partition %d, want %d", next, next.Partition("key"), table.Partition("key"))
 	}
 	if _, err := table.Moves(partitionTable(t, nodes, 64, 2)); !errors.Is(err, hashring.ErrOptions) {
 		t.Errorf("Moves to a table with another seed = %v, want ErrOptions", err)

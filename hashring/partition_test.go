@@ -83,9 +83,9 @@ func TestPartitionTableGrowsFromNothing(t *testing.T) {
 		{"c", "[{0 b } {1 b }]"},
 		{"", "[{0 c } {1 c }]"},
 	} {
-		next, moves, err := table.Rebalance(hashring.NodesOf(strings.Fields(step.ids)...))
+		next, moves, err := table.Reassign(hashring.NodesOf(strings.Fields(step.ids)...))
 		if err != nil || fmt.Sprint(moves) != step.moves {
-			t.Fatalf("Rebalance to %q = %v, %v; want %s", step.ids, moves, err, step.moves)
+			t.Fatalf("Reassign to %q = %v, %v; want %s", step.ids, moves, err, step.moves)
 		}
 		table = next
 	}
@@ -98,11 +98,11 @@ func TestPartitionTableRejectsInvalidArguments(t *testing.T) {
 		}
 	}
 	table := partitionTable(t, nil, 4, 0)
-	if _, _, err := table.Rebalance(hashring.NodesOf("a", "a")); !errors.Is(err, hashring.ErrDuplicate) {
-		t.Errorf("Rebalance with a duplicate = %v, want ErrDuplicate", err)
+	if _, _, err := table.Reassign(hashring.NodesOf("a", "a")); !errors.Is(err, hashring.ErrDuplicate) {
+		t.Errorf("Reassign with a duplicate = %v, want ErrDuplicate", err)
 	}
-	if _, _, err := new(hashring.PartitionTable).Rebalance(nil); !errors.Is(err, hashring.ErrOptions) {
-		t.Errorf("Rebalance of the zero table = %v, want ErrOptions", err)
+	if _, _, err := new(hashring.PartitionTable).Reassign(nil); !errors.Is(err, hashring.ErrOptions) {
+		t.Errorf("Reassign of the zero table = %v, want ErrOptions", err)
 	}
 	if _, err := table.Moves(partitionTable(t, nil, 5, 1)); !errors.Is(err, hashring.ErrOptions) {
 		t.Errorf("Moves to a table of another size = %v, want ErrOptions", err)
@@ -129,9 +129,9 @@ func TestPartitionGolden(t *testing.T) {
 	} {
 		nodes := zoned(c[2]+2, c[3], c[4])
 		table := partitionTable(t, nodes[:c[2]], c[0], c[1])
-		next, moves, err := table.Rebalance(nodes[1:])
-		out = fmt.Appendf(out, "partitions=%d replicas=%d nodes=%d zones=%d weights=%d new=%x rebalanced=%x moves=%d\n",
-			c[0], c[1], c[2], c[3], c[4], table.Fingerprint(), testenv.Must(next, err).Fingerprint(), len(moves))
+		_, moves := reassigned(t, table, nodes[1:])
+		out = fmt.Appendf(out, "partitions=%d replicas=%d nodes=%d zones=%d weights=%d new=%x moves=%d\n",
+			c[0], c[1], c[2], c[3], c[4], table.Fingerprint(), len(moves))
 	}
 	goldenFile(t, "partitions_v1.txt", out)
 

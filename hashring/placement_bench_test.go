@@ -91,7 +91,6 @@ func BenchmarkPartitionTable(b *testing.B) {
 		nodes[i].Zone = fmt.Sprint(i % 4)
 	}
 	for _, replicas := range []int{1, 3} {
-		table := partitionTable(b, nodes[:100], 16384, replicas)
 		b.Run(fmt.Sprintf("op=new/replicas=%d", replicas), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
@@ -107,14 +106,6 @@ func BenchmarkPartitionTable(b *testing.B) {
 				}
 			})
 		}
-		b.Run(fmt.Sprintf("op=rebalance/replicas=%d", replicas), func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, _, err := table.Rebalance(nodes); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
 	}
 }
 

@@ -58,12 +58,12 @@ func TestPlannerMakesTheFewestCopies(t *testing.T) {
 	}
 }
 
-// Rebalance is an independent solver of the same problem, for tables beyond exhaustive search.
-func TestPlannerCopiesAsMuchAsRebalance(t *testing.T) {
+// Reassign is an independent solver of the same problem, for tables beyond exhaustive search.
+func TestPlannerCopiesAsMuchAsReassign(t *testing.T) {
 	forSeeds(t, testenv.Size(20, 300, 3000), func(t *testing.T, rng *rand.Rand) {
 		from, to := drawPlanner(rng, 4+rng.IntN(20)).Nodes, drawPlanner(rng, 24+rng.IntN(6)).Nodes
 		table := testenv.Must(hashring.NewPartitionTable(from, 1+rng.IntN(300), 1+rng.IntN(4)))
-		_, moves, err := table.Rebalance(to)
+		_, moves, err := table.Reassign(to)
 		if err != nil {
 			t.Fatal(err)
 		}

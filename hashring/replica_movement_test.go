@@ -139,7 +139,6 @@ func TestChangeOfOneNodeCanReplaceSeveralReplicas(t *testing.T) {
 		{"AppendZoneOwners, two probes", byKey(probing, (*hashring.Ring).AppendZoneOwners), 1},
 		{"AppendBalancedOwners, two probes", byKey(probing, (*hashring.Ring).AppendBalancedOwners), 1},
 		{"NewPartitionTable", byPartition(rebuild), 2},
-		{"Rebalance", byPartition((*hashring.PartitionTable).Rebalance), 100},
 		{"Reassign", byPartition(reassign), 1133},
 	} {
 		if most := tt.lists.mostReplaced(t, randomNodeChange(tt.seed)); most < 2 {

@@ -1,7 +1,5 @@
 package hashring_test
 
-//lint:file-ignore SA1019 Rebalance must keep working.
-
 import (
 	"bytes"
 	"encoding/json"
@@ -76,13 +74,9 @@ func FuzzPartitionTable(f *testing.F) {
 			t.Fatalf("JSON changes the table: %v", err)
 		}
 		if n := table.Partitions(); n > 0 && n < 1000 {
-			next, _, err := table.Rebalance(table.Nodes())
-			if _, moves, _ := testenv.Must(next, err).Rebalance(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
-				t.Fatalf("a rebalanced table needs the moves %v, or Locate is out of range", moves)
-			}
-			_, fewest, _ := table.Rebalance(table.Nodes())
-			if _, moves, err := table.Reassign(table.Nodes()); err != nil || len(moves) != len(fewest) {
-				t.Fatalf("Reassign = %v, %v; want as many moves as %v", moves, err, fewest)
+			next, _, err := table.Reassign(table.Nodes())
+			if _, moves, _ := testenv.Must(next, err).Reassign(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
+				t.Fatalf("a reassigned table needs the moves %v, or Locate is out of range", moves)
 			}
 		}
 	})
