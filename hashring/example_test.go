@@ -16,7 +16,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	fmt.Println(ring.Owner("user:42"))
-	fmt.Println(ring.AppendOwners(nil, "user:42", 2))
+	fmt.Println(ring.AppendZoneOwners(nil, "user:42", 2))
 
 	if err := ring.Add(hashring.Node{ID: "sfo-1"}); err != nil {
 		log.Fatal(err)
