@@ -170,9 +170,22 @@ func TestClocksMatchEventHistory(t *testing.T) {
 		case truth == vectorclock.Before && got == vectorclock.After, truth == vectorclock.After && got == vectorclock.Before:
 			return fmt.Sprintf("%v, want %v", got, truth)
 		}
+		if order := a.trimmed.Compare(&b.trimmed); order != got && order != vectorclock.Concurrent {
+			return fmt.Sprintf("Compare returns %v, want %v or a conflict", order, got)
+		}
 		return ""
 	}), genMessages()))
 	props.TestingRun(t)
+}
+
+// compareRemaining compares two clocks as if they had no summaries of their trimmed entries.
+func compareRemaining(a, b *vectorclock.Clock) vectorclock.Ordering {
+	var ahead, behind bool
+	for _, counts := range a.Explain(b) {
+		ahead = ahead || counts[0] > counts[1]
+		behind = behind || counts[0] < counts[1]
+	}
+	return vectorclock.OrderingOf(ahead, behind)
 }
 
 // The generated histories must expose each injected bug.
@@ -189,7 +202,9 @@ func TestHistoriesFindMutants(t *testing.T) {
 		for _, a := range states {
 			for _, b := range states {
 				truth := a.order(b)
-				found["the plain order of trimmed clocks"] = found["the plain order of trimmed clocks"] || a.trimmed.Compare(&b.trimmed) == truth.Reverse() && truth != truth.Reverse()
+				if compareRemaining(&a.trimmed, &b.trimmed) == truth.Reverse() && truth != truth.Reverse() {
+					found["the plain order of trimmed clocks"] = true
+				}
 				got, _ := a.trimmed.CompareTrimmed(&b.trimmed)
 				found["all verdicts are exact"] = found["all verdicts are exact"] || got != truth
 			}

@@ -11,7 +11,7 @@ import (
 // This example, shown in README.md, compares two versions of a value.
 func Example_clock() {
 	var mine vectorclock.Clock // the version of a value on one replica
-	theirs := mine.Clone()     // another replica receives the value, then updates it
+	theirs := mine             // another replica receives the value, then updates it
 	if _, err := theirs.Increment("replica-2", time.Now().UnixMicro()); err != nil {
 		log.Fatal(err)
 	}
