@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
+
+	"github.com/zeebo/xxh3"
 )
 
 // An Anchor is a [Placement] that implements AnchorHash (Mendelson, Vargaftik,
@@ -81,6 +83,13 @@ func NewAnchor(capacity, n int) (*Anchor, error) {
 		a.remove(uint32(i))
 	}
 	return a, nil
+}
+
+// Owner returns the number of the node that owns key, which it hashes with xxh3. ok is
+// false if there are no nodes. It does not allocate.
+func (a *Anchor) Owner(key string) (node int, ok bool) {
+	node = a.Locate(xxh3.HashString(key))
+	return node, node >= 0
 }
 
 // Locate returns the number of the node that owns the key with the given hash, or -1 if

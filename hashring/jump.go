@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/dgryski/go-jump"
+	"github.com/zeebo/xxh3"
 )
 
 // A Jump is a [Placement] that implements jump consistent hashing (Lamping and Veach,
@@ -38,6 +39,13 @@ func NewJump(n int) (*Jump, error) {
 		return nil, fmt.Errorf("hashring: jump: %d nodes exceed the limit of %d: %w", n, MaxNodes, ErrTooManyNodes)
 	}
 	return &Jump{n}, nil
+}
+
+// Owner returns the number of the node that owns key, which it hashes with xxh3. ok is
+// false if there are no nodes. It does not allocate.
+func (j *Jump) Owner(key string) (node int, ok bool) {
+	node = j.Locate(xxh3.HashString(key))
+	return node, node >= 0
 }
 
 // Locate returns the number of the node that owns the key with the given hash, or -1 if

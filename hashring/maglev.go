@@ -3,6 +3,8 @@ package hashring
 import (
 	"fmt"
 	"math/bits"
+
+	"github.com/zeebo/xxh3"
 )
 
 const (
@@ -90,6 +92,12 @@ func NewMaglev(nodes []Node, size int) (*Maglev, error) {
 		m.narrow[i] = uint16(node)
 	}
 	return m, nil
+}
+
+// Owner returns the ID of the node that owns key, which it hashes with xxh3. ok is false
+// if there are no nodes. It does not allocate.
+func (m *Maglev) Owner(key string) (id string, ok bool) {
+	return m.ids.at(m.Locate(xxh3.HashString(key)))
 }
 
 // Locate returns the owner of the key with the given hash, as an index into the slice

@@ -3,6 +3,8 @@ package hashring
 import (
 	"fmt"
 	"math/bits"
+
+	"github.com/zeebo/xxh3"
 )
 
 const (
@@ -142,6 +144,12 @@ func (m *MultiProbe) sift() {
 			m.filter[b>>6] |= 1 << (b & 63)
 		}
 	}
+}
+
+// Owner returns the ID of the node that owns key, which it hashes with xxh3. ok is false
+// if there are no nodes. It does not allocate.
+func (m *MultiProbe) Owner(key string) (id string, ok bool) {
+	return m.ids.at(m.Locate(xxh3.HashString(key)))
 }
 
 // Locate returns the owner of the key with the given hash, as an index into the slice

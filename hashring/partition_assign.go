@@ -196,13 +196,13 @@ func (a *assigner) vacancy(p int, node int32) int {
 		return -1
 	}
 	if inZone == a.rule.level {
-		spare := a.rule.spare
+		remainder := a.rule.remainder
 		for i, other := range row {
 			if a.inZone(row[:i], other) == a.rule.level {
-				spare--
+				remainder--
 			}
 		}
-		if spare == 0 {
+		if remainder == 0 {
 			return -1
 		}
 	}

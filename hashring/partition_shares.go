@@ -6,8 +6,8 @@ import (
 )
 
 // A zoneRule spreads the replicas of a key evenly over zones. Every zone holds level
-// replicas, or one per node if it has fewer nodes, and spare zones hold one more.
-type zoneRule struct{ level, spare int }
+// replicas, or one per node if it has fewer nodes, and as many zones as the remainder hold one more.
+type zoneRule struct{ level, remainder int }
 
 // newZoneRule returns the rule for n replicas in zones of the given sizes, which are in
 // ascending order and add up to at least n.
@@ -25,16 +25,16 @@ func newZoneRule(sizes []int32, n int) zoneRule {
 }
 
 // take reports whether a zone that holds the given number of replicas gets another. If that is
-// one of the spare replicas, take uses it up.
+// part of the remainder, take uses it up.
 func (r *zoneRule) take(held int) bool {
-	if held == r.level && r.spare > 0 {
-		r.spare--
+	if held == r.level && r.remainder > 0 {
+		r.remainder--
 		return true
 	}
 	return held < r.level
 }
 
-// wants is like take, but does not use up a spare replica.
+// wants is like take, but does not use up any of the remainder.
 func (r zoneRule) wants(held int) bool { return r.take(held) }
 
 // A quota is a node's share of the replicas in a partition table, rounded down and up.

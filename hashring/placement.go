@@ -104,3 +104,22 @@ func evenWeights(nodes []placedNode) bool {
 	}
 	return true
 }
+
+// placedIDs holds the IDs of a placement's nodes, in the caller's order.
+type placedIDs []string
+
+func placedIDsOf(nodes []Node) placedIDs {
+	ids := make(placedIDs, len(nodes))
+	for i, n := range nodes {
+		ids[i] = n.ID
+	}
+	return ids
+}
+
+// at returns the ID for a result of Locate.
+func (p placedIDs) at(i int) (id string, ok bool) {
+	if i < 0 {
+		return "", false
+	}
+	return p[i], true
+}

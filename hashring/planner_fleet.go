@@ -191,11 +191,11 @@ func (f *fleet) admitsZone(row []int32, rule zoneRule, zone int32) bool {
 	if n := f.inZone(row, zone); n != rule.level {
 		return n < rule.level
 	}
-	spare := rule.spare
+	remainder := rule.remainder
 	for i, node := range row {
 		if f.inZone(row[:i], f.zones[node]) == rule.level {
-			spare--
+			remainder--
 		}
 	}
-	return spare > 0
+	return remainder > 0
 }

@@ -182,3 +182,22 @@ func TestZeroRingHasNoShuffleShard(t *testing.T) {
 		t.Errorf("got %v, want no nodes", got)
 	}
 }
+
+// A snapshot keeps the ranking of its first shard, and an update must not inherit it.
+func TestShuffleShardKeepsItsRankingInTheSnapshot(t *testing.T) {
+	const nodes = 200
+	r := newRing(t, hashring.Options{Points: 1}, numbered(nodes)...)
+	before := r.MemoryBytes()
+	first := r.ShuffleShard("tenant", 3)[0]
+	if got := r.MemoryBytes() - before; got != 12*nodes {
+		t.Errorf("the ranking adds %d bytes to MemoryBytes, want %d", got, 12*nodes)
+	}
+	if got := testenv.Allocated(func() { r.ShuffleShard("tenant", 3) }); got > 1000 {
+		t.Errorf("a second shard allocates %d bytes, want at most 1000", got)
+	}
+
+	r.Remove(first.ID)
+	if shard := r.ShuffleShard("tenant", 3); shard[0].ID == "" || shard[0] == first {
+		t.Errorf("got %v after the removal of %s", shard, first.ID)
+	}
+}

@@ -237,3 +237,28 @@ func TestShardsFailOverInTheOrderOfARendezvous(t *testing.T) {
 		}
 	}
 }
+
+// Failover ranks the nodes of a Rendezvous in growing batches, and must skip none between two batches.
+func TestFailoverReachesEveryRankOfARendezvous(t *testing.T) {
+	var nodes []hashring.Node
+	addrs := make(map[string]string)
+	for i := range 60 {
+		id := fmt.Sprint("10.0.0.", i, ":11211")
+		nodes = append(nodes, hashring.Node{ID: id})
+		addrs[id] = id
+	}
+	r := testenv.Must(hashring.NewRendezvous(nodes))
+	s := testenv.Must(compat.NewSelector(r, addrs))
+
+	for rank, id := range r.AppendOwners(nil, "key", r.Len()) {
+		if got, err := s.PickServer("key"); err != nil || got.String() != id {
+			t.Fatalf("with %d nodes down, got %v, %v; want %s", rank, got, err, id)
+		}
+		if rank == 1 {
+			if got := testenv.Allocated(func() { s.PickServer("key") }); got > 200 {
+				t.Errorf("one failover allocates %d bytes, want at most 200", got)
+			}
+		}
+		testenv.Must(0, s.SetHealthy(id, false))
+	}
+}
