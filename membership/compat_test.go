@@ -11,6 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/admission"
+	"github.com/clusterluck/clusterluck/membership/internal/codec"
+	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
 // The files in testdata/format1 were written by commit e74b9cd. Never regenerate
@@ -100,5 +103,33 @@ cookie f088850a401fac92 used
 `
 	if got := strings.Join(got, ""); got != want {
 		w.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+// Commit 492949d has written testdata/arrival. Never regenerate it. It has the states of n1, and of n2, which has
+// found n1 as its seed. n3 has done the same, and then all have stopped.
+func TestStateWithAnArrivalOpens(t *testing.T) {
+	for id, want := range map[string]admission.Arrival{"n1": admission.AsSeed, "n2": admission.BySearch} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS("testdata/arrival/"+id)); err != nil {
+			t.Fatal(err)
+		}
+		files, found, err := snapshot.Open(dir, snapshot.OS{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		files.Close()
+		if state, err := codec.UnmarshalState(found.State); err != nil || state.Past.Arrival != want {
+			t.Errorf("%s: got the arrival %d and error %v, want %d", id, state.Past.Arrival, err, want)
+		}
+
+		bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Ring = dir, "" }}, 0, func(w *world) {
+			elapse(time.Minute) // the fixture's last timestamp must be in the past
+			n := w.Add(id)
+			got := fmt.Sprintf("%s: %s, digest %x", n.RingName(), ids(n), n.State().Digest)
+			if want := "orders: n1 n2 n3, digest 5b5daa061071c9f6"; got != want {
+				w.Errorf("%s: got %s, want %s", id, got, want)
+			}
+		})
 	}
 }

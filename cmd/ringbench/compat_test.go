@@ -39,6 +39,25 @@ func TestFormat1ResultsOpen(t *testing.T) {
 	}
 }
 
+// Commit bdd20c2 has written testdata/results/1.2.json, which has a topology, and commit 75f21ff 1.3.json, which
+// adds the zones of each cluster and the rule of each row. Never regenerate them.
+func TestLaterResultsOpen(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata/results")); err != nil {
+		t.Fatal(err)
+	}
+	workFolder(t)
+	t.Chdir(dir)
+	for _, name := range []string{"1.2.json", "1.3.json"} {
+		f, err := result.Load(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkNothingLost(t, name, f)
+		expect(t, 0, "report "+name)
+	}
+}
+
 func TestFormat1GoldenFileVerifies(t *testing.T) {
 	format1Folder(t)
 	data, err := os.ReadFile("golden.json")

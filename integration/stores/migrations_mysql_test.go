@@ -59,3 +59,7 @@ func TestMySQLMigrations(t *testing.T) {
 		})
 	})
 }
+
+func TestMySQLFixturesOpen(t *testing.T) {
+	checkFixtures(t, mysqlTarget(t, newMySQL(t)), "mysql.sql")
+}

@@ -110,3 +110,7 @@ func TestPostgresStoreAdminReportsAMissingMigration(t *testing.T) {
 		}
 	}
 }
+
+func TestPostgresFixturesOpen(t *testing.T) {
+	checkFixtures(t, postgresTarget(t, newServer(t)), "postgres.sql")
+}
