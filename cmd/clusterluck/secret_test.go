@@ -37,7 +37,8 @@ func TestUnusableSecretFilesNameTheCause(t *testing.T) {
 			"\ufeff" + comment + "\r\n\r\n": "only comments",
 			"\ufeff\n":                      "is empty",
 			"\xff\xfe" + utf16:              "only comments",
-			"\xfe\xff\x00" + utf16:          "truncated UTF-16",
+			"\xfe\xff\x00" + utf16:          "not ASCII", // truncated
+			"\xff\xfe\x00\x00k\x00\x00\x00": "not ASCII", // UTF-32
 			"\xff\xfe\x9c\x41\x07\x88":      "not ASCII", // random bytes
 		} {
 			path := secretFile(t, text)

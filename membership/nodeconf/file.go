@@ -1,15 +1,14 @@
 package nodeconf
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"slices"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/clusterluck/clusterluck/membership/internal/denied"
 )
@@ -43,26 +42,9 @@ func explain(err error) error {
 	return &fs.PathError{Op: file.Op, Path: file.Path, Err: cause}
 }
 
-// decode converts UTF-16 with a byte order mark, which Windows PowerShell writes, to UTF-8. It
-// returns other data unchanged.
-func decode(data []byte) (text string, wide bool, err error) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")):
-		return "", true, errors.New("UTF-32 is not supported: save the file as UTF-8")
-	case bytes.HasPrefix(data, []byte("\xff\xfe")):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		order = binary.BigEndian
-	default:
-		return string(data), false, nil
-	}
-	if len(data)%2 != 0 {
-		return "", true, errors.New("truncated UTF-16")
-	}
-	var units []uint16
-	for unit := range slices.Chunk(data[2:], 2) {
-		units = append(units, order.Uint16(unit))
-	}
-	return string(utf16.Decode(units)), true, nil
+// decode converts text that starts with a byte order mark, such as the UTF-16 that Windows PowerShell
+// writes, to plain UTF-8. It returns other data unchanged.
+func decode(data []byte) (string, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	return string(text), err
 }

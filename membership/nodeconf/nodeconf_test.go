@@ -49,7 +49,7 @@ func FuzzParseSecrets(f *testing.F) {
 		if (err == nil) != (len(secrets) > 0) {
 			t.Fatalf("secrets %q with error %v", secrets, err)
 		}
-		if decoded, _, err := decode([]byte(text)); err == nil {
+		if decoded, err := decode([]byte(text)); err == nil {
 			text = decoded
 		}
 		for _, s := range secrets {

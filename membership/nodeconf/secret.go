@@ -88,14 +88,15 @@ func CreateCookie(path string) (created bool, err error) {
 // parseSecrets returns the trimmed lines of a cookie or token file, except blank lines and
 // comments. If there are none, the error completes a sentence that starts with the file's name.
 func parseSecrets(data []byte) (secrets []string, err error) {
-	text, wide, err := decode(data)
+	text, err := decode(data)
 	if err != nil {
 		return nil, fmt.Errorf("cannot be decoded: %w", err)
 	}
-	// A cookie of random bytes can start like UTF-16. Decoding it would silently yield
-	// another secret.
+	// A cookie of random bytes can start like UTF-16, and so does UTF-32. Decoding it would silently
+	// yield another secret.
 	secrets, err = splitSecrets(text)
-	if wide && strings.ContainsFunc(strings.Join(secrets, ""), func(r rune) bool { return r > unicode.MaxASCII }) {
+	wide := text != strings.TrimPrefix(string(data), "\ufeff")
+	if wide && strings.ContainsFunc(strings.Join(secrets, ""), func(r rune) bool { return r == 0 || r > unicode.MaxASCII }) {
 		return nil, errors.New("is encoded in UTF-16 and has a secret that is not ASCII: save it as UTF-8")
 	}
 	return secrets, err
