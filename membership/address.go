@@ -1,7 +1,7 @@
 package membership
 
-// A member's record holds the address that it advertises, and its handshakes repeat that. An earlier release
-// that listens on all addresses sends the wildcard instead, and so does a node with a Config.Network.
+// A member's record holds the address that it advertises, and its handshakes repeat that. A node with a
+// Config.Network that listens on all addresses sends the wildcard instead.
 
 import (
 	"net"
@@ -12,7 +12,7 @@ import (
 )
 
 // HandshakeAddr returns the address for the handshakes of a kernel that advertises addr. A member states
-// that of its record, because an earlier release takes any other for the address of a duplicate.
+// that of its record, so that its peers can tell it from a duplicate.
 func (r rosterContext) HandshakeAddr(addr string) string {
 	if cfg := r.cluster.cfg; cfg.Client || cfg.Network != nil {
 		return addr // a client has no record, and the hosts of a Network need not be this machine's addresses
@@ -35,7 +35,7 @@ func isAt(p transport.Peer, addr string) bool {
 // time born. The result does not depend on the connection's path. The address only tells apart the processes
 // that have started in the same millisecond.
 func isProcessOf(r *liveness.Rec, p transport.Peer, born uint64) bool {
-	if born == 0 { // a release that states none
+	if born == 0 { // a client states none
 		return isAt(p, r.Addr)
 	}
 	return born == r.Born && mayBeAt(p, r.Addr)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -24,8 +25,8 @@ func TestObserversSeeEntitiesByKind(t *testing.T) {
 		}
 		check()
 		room, cart := membership.EntityStats{Kind: "room", Active: 1}, membership.EntityStats{Kind: "cart", MovedIn: 2}
-		cancel := n.ReportEntities(func() membership.EntityStats { return room })
-		n.ReportEntities(func() membership.EntityStats { return cart })
+		cancel := sibling.Of(n).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return room }})
+		sibling.Of(n).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return cart }})
 		check(cart, room)
 		cancel()
 		cancel()
@@ -37,14 +38,14 @@ func TestEntityTotalsOutliveTheirHosts(t *testing.T) {
 	bubble(t, clustertest.Config{}, 1, func(w *world) {
 		n := w.Node("n1")
 		stats := membership.EntityStats{Kind: "cart", Active: 5, Store: true, Commits: 7}
-		host := membership.EntityHost{Stats: func() membership.EntityStats { return stats }}
+		host := sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return stats }}
 		check := func(want membership.EntityStats) {
 			w.Helper()
 			if got := n.EntityTotals(); len(got) != 1 || got[0] != want {
 				w.Errorf("EntityTotals() = %+v, want %+v", got, want)
 			}
 		}
-		cancel := n.RegisterEntityHost(host)
+		cancel := sibling.Of(n).RegisterEntityHost(host)
 		check(stats)
 		stats.Discarded = 5
 		cancel()
@@ -53,7 +54,7 @@ func TestEntityTotalsOutliveTheirHosts(t *testing.T) {
 		if got := n.Entities(); len(got) != 0 {
 			w.Errorf("Entities() = %+v after the host closed", got)
 		}
-		n.RegisterEntityHost(host)
+		sibling.Of(n).RegisterEntityHost(host)
 		check(membership.EntityStats{Kind: "cart", Active: 5, Store: true, Commits: 14, Discarded: 10})
 	})
 }
@@ -61,8 +62,8 @@ func TestEntityTotalsOutliveTheirHosts(t *testing.T) {
 func TestReportDiscardedEmitsOneEvent(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 1, func(w *world) {
 		n := w.Node("n1")
-		n.ReportDiscarded("cart", 0, "no loss")
-		n.ReportDiscarded("cart", 70_000, "a cause")
+		sibling.Of(n).ReportDiscarded("cart", 0, "no loss")
+		sibling.Of(n).ReportDiscarded("cart", 70_000, "a cause")
 		all, err := operator(w.T, w.Network(), transport.RoleObserver, n).Events(w.Context(), 0)
 		got := slices.DeleteFunc(all, func(e membership.Event) bool { return e.Kind != membership.Discarded })
 		if err != nil || len(got) != 1 || got[0].Node != "n1" || got[0].EntityKind != "cart" || got[0].Count != 70_000 || got[0].Why != "a cause" {
@@ -89,7 +90,7 @@ func TestStoreOutageHasOnePairOfEvents(t *testing.T) {
 		var want []membership.Event
 		same := func(a, b membership.Event) bool { return a.Kind == b.Kind && a.Node == b.Node && a.Why == b.Why }
 		for i, step := range steps {
-			n.ReportStoreFault(step.kind, step.cause)
+			sibling.Of(n).ReportStoreFault(step.kind, step.cause)
 			if step.want != "" {
 				want = append(want, membership.Event{Kind: step.want, Node: "n1", Why: step.cause})
 			}
@@ -104,7 +105,7 @@ func TestCensusListsHostsAndSilentMembers(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 4, func(w *world) {
 		carts := []membership.EntityStats{{Kind: "cart", Active: 2}}
 		for _, id := range []string{"n2", "n3"} {
-			w.Node(id).ReportEntities(func() membership.EntityStats { return carts[0] })
+			sibling.Of(w.Node(id)).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return carts[0] }})
 		}
 		o := operator(w.T, w.Network(), transport.RoleObserver, w.Node("n1"))
 		check := func(want ...membership.MemberEntities) {

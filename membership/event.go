@@ -53,7 +53,6 @@ const (
 	//   - Both sides of a partition have evicted each other. Merge them with Meet.
 	//   - The cluster of Node has evicted or removed this node, which now leaves the separate
 	//     ring that it has formed. Call Meet to add it again.
-	//   - Node runs a version before 1.0 that lacks Config.ForgetAfter. Upgrade it.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
 	// IDs of former members count until they are forgotten; see Config.ForgetAfter. While

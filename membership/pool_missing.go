@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// missingEvent is the event of the gossip server that takes a missingServer. An older release rejects it.
+// missingEvent is the event of the gossip server that takes a missingServer.
 const missingEvent = "missing-server"
 
 // missingInterval is the least time between two equal reports. It is well below failureWindow.
@@ -44,7 +44,7 @@ func (c *Cluster) reportMissing(member string, m missingServer) {
 		return
 	}
 
-	// An older release would log a cast that it has no handler for.
+	// A call, because the loss of a cast would be logged.
 	report := genserver.Message{Ref: gossipName + "@" + member, Event: missingEvent, Value: m, Urgent: true}
 	go func() { _, _ = genserver.Do[struct{}](c.life, c.kernel, report) }()
 }

@@ -1,7 +1,5 @@
 package observe_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"fmt"
@@ -107,7 +105,7 @@ func TestCollectorReportsBrokenPaths(t *testing.T) {
 		scrape(t, observe.NewCollector(c.Node("n1"))).check(t, samples{"connections_relayed{}": 1, "members_unreachable{}": 1})
 		scrape(t, observe.NewCollector(c.Node("n3"))).check(t, samples{"connections_relayed{}": 0, "relaying_connections{}": 1})
 
-		c.Node("n1").ReportRegistry([]membership.Replica{{ID: "running", Unreachable: true}, {ID: "dead"}}, nil)
+		testenv.CallSibling(c.Node("n1"), "ReportRegistry", []membership.Replica{{ID: "running", Unreachable: true}, {ID: "dead"}}, []string(nil))
 		synctest.Wait()
 		scrape(t, observe.NewCollector(c.Node("n1"))).check(t, samples{"members_unreachable{}": 2})
 	})
@@ -182,7 +180,7 @@ func TestSharedServerCountersNeverFall(t *testing.T) {
 func TestCollectorReportsEntitiesByKind(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
 		report := func(s membership.EntityStats) {
-			n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return s }})
+			testenv.RegisterStats(n1, func() membership.EntityStats { return s })
 		}
 		report(membership.EntityStats{
 			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,

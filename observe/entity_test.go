@@ -1,7 +1,5 @@
 package observe_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"fmt"
@@ -16,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/observe"
@@ -166,7 +165,7 @@ func TestClosedHostReportsItsDiscardedStates(t *testing.T) {
 		stats := membership.EntityStats{Kind: "cart", Active: 3}
 		collector := observe.NewCollector(n1)
 		for _, total := range []float64{3, 6} {
-			cancel := n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return stats }})
+			cancel := testenv.RegisterStats(n1, func() membership.EntityStats { return stats })
 			stats.Discarded = 3
 			cancel()
 			scrape(t, collector).check(t, samples{"entities_discarded_total{kind=cart}": total, "entities{kind=cart,state=active}": 0})
@@ -176,13 +175,13 @@ func TestClosedHostReportsItsDiscardedStates(t *testing.T) {
 
 func TestEveryEntityStatisticIsExported(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
-		n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		testenv.RegisterStats(n1, func() membership.EntityStats {
 			return membership.EntityStats{
 				Kind: "cart", Expired: 1, Conflicts: 2, Refused: 3, Commits: 4, Crashed: 5, Killed: 6, Draining: true,
 				Messages: 7, OldestMessage: 8500 * time.Millisecond, LateAlarms: 9, OldestAlarm: 10 * time.Second,
 				Calls: 11, Busy: 12 * time.Second, Waiting: 13, Slowest: 14 * time.Second, Settling: true, Parked: 15, Paused: true,
 			}
-		}})
+		})
 
 		scrape(t, observe.NewCollector(n1)).check(t, samples{
 			"entities_expired_total{kind=cart}": 1, "entity_conflicts_total{kind=cart}": 2, "entity_calls_refused_total{kind=cart}": 3,

@@ -1,7 +1,5 @@
 package observe_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"strings"
@@ -14,6 +12,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/observe"
@@ -100,12 +99,12 @@ func TestCanceledCallIsNotALostMessage(t *testing.T) {
 
 func TestStoreHealthIsExportedWithoutStaleFigures(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
-		n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		testenv.RegisterStats(n1, func() membership.EntityStats {
 			return membership.EntityStats{
 				Kind: "cart", StoreFault: "disk full", StoreErrors: 2, BadStates: 3, Withdrawn: true,
 				StoreClockOffset: -45 * time.Second, BacklogUnknown: true,
 			}
-		}})
+		})
 
 		got := scrape(t, observe.NewCollector(n1))
 		got.check(t, samples{

@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/clusterluck/clusterluck/transport/internal/failurelog"
+	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
 // serverFull is an event that only the logger receives: requests from Node have been waiting for
@@ -34,6 +35,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 	case e.Kind == DialFailed && isTLSRejection(e.Err) && k.local.Keys == nil:
 		// With keys there is no certificate to check, and a new node is rejected until its key has spread.
 		return slog.LevelWarn, "TLS handshake failed; check the certificates of both nodes"
+	case (e.Kind == DialFailed || e.Kind == Refused) && session.IsTooOld(e.Err):
+		return slog.LevelWarn, "cannot connect to a node whose version is too old; upgrade it"
 	case e.Kind == LinkUp, e.Kind == LinkDown:
 		if e.Peer.Role == RoleNode { // clients connect and disconnect routinely
 			return slog.LevelInfo, e.Kind.String()

@@ -2,8 +2,6 @@
 
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"fmt"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -88,7 +87,7 @@ func TestBrowserShowsProblemsFirst(t *testing.T) {
 	for n, profile := range map[int]membership.Profile{5: membership.LAN, 200: membership.WAN} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			nodes, nw, page := podsWithProfile(t, n, profile)
-			nodes[0].RegisterEntityHost(membership.EntityHost{Stats: cartStats})
+			testenv.RegisterStats(nodes[0], cartStats)
 			down, stopped := nodes[n-2:], nodes[n-3]
 			if err := stopped.Close(); err != nil {
 				t.Fatal(err)
@@ -157,15 +156,15 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 		b.until(`document.querySelector('#shares div') && `+hidden, 10*time.Second)
 		var lost atomic.Uint64
 		start := time.Now()
-		cancelCart := nodes[0].RegisterEntityHost(membership.EntityHost{Stats: cartStats})
-		cancelOrder := nodes[0].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		cancelCart := testenv.RegisterStats(nodes[0], cartStats)
+		cancelOrder := testenv.RegisterStats(nodes[0], func() membership.EntityStats {
 			calls := time.Since(start) / (4 * time.Millisecond)
 			return membership.EntityStats{
 				Kind: "order<b>", Active: 1204, Dormant: 88000, Calls: uint64(calls), Busy: calls * 3 * time.Millisecond, Slowest: 4 * time.Second,
 				Waiting: 137, Messages: 12, OldestMessage: 6 * time.Minute, LateAlarms: 1, OldestAlarm: 2 * time.Second,
 				Settling: true, Moving: 120, MovedOut: 4500, Discarded: lost.Load(),
 			}
-		}})
+		})
 
 		b.until(`/^order<b> \| 1,204 active, 88,000 dormant \| 2[3-6]\d calls.s, mean 3 ms, slowest 4 s \| /.test(`+row("order<b>")+`)`, 30*time.Second)
 		b.until(row("order<b>")+`.endsWith('| 137 calls waiting, 12 messages (6 min), 1 late alarm (2 s) | in progress, 120 moving, 4,500 out | none')`, time.Second)
@@ -188,11 +187,11 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 func TestBrowserShowsAFailingStore(t *testing.T) {
 	nodes, _, page := pods(t, 1)
 	b := open(t, browser(t), page, "light", 800)
-	defer nodes[0].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+	defer testenv.RegisterStats(nodes[0], func() membership.EntityStats {
 		return membership.EntityStats{
 			Kind: "cart", Store: true, StoreFault: "disk <b>full", Withdrawn: true, BacklogUnknown: true, StoreClockOffset: -45 * time.Second,
 		}
-	}})()
+	})()
 	b.until(problems+`.map(p => p.replace(/ on [^:]*/, '')).join() === "Kind cart: cannot use the store: disk <b>full; `+
 		`other hosts have taken the keys,Kind cart: the store's clock is up to 45 s behind"`, 30*time.Second)
 	b.until(`document.getElementById('entities').textContent.includes('queue\u00a0unknown')`, 10*time.Second)

@@ -2,8 +2,6 @@
 
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"errors"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
@@ -148,11 +147,11 @@ func TestBrowserShowsAnOutageOnce(t *testing.T) {
 	nodes := formRing(t, "ams-1", "fra-1", "lon-1")
 	for _, c := range nodes {
 		for _, kind := range []string{"customer", "mail", "order"} {
-			c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+			testenv.RegisterStats(c, func() membership.EntityStats {
 				return membership.EntityStats{Kind: kind, Store: true, StoreFault: cause, BacklogUnknown: true, Active: 40, Waiting: 120}
-			}})
+			})
 
-			c.ReportStoreFault(kind, cause)
+			testenv.CallSibling(c, "ReportStoreFault", kind, cause)
 		}
 	}
 	page, err := trial.LivePage(t.Context(), nodes[0])

@@ -30,8 +30,7 @@ func TestOperatorNeedsOnlyThePostgresURL(t *testing.T) {
 	db := startDatabase(t, box.Postgres(bin, "data", port), "pgx", url)
 
 	d := newDesk(t, url)
-	//lint:ignore SA1019 The command must work on a store without a queue.
-	testenv.Must(pgstore.New(t.Context(), db, pgstore.Config{Table: "plain"}))
+	testenv.Must(db.Exec(`CREATE TABLE plain (id bytea PRIMARY KEY, kind bytea NOT NULL, key bytea NOT NULL, version bigint NOT NULL, state bytea NOT NULL)`))
 	d.run(cli.ExitDegraded, "--database-table public.plain check", "none is registered")
 	d.run(cli.ExitNotFound, "--database-table plain_queue check", "has no table")
 

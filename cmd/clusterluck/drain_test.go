@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"bytes"
 	"context"
@@ -153,7 +151,7 @@ func TestDrainAndUndo(t *testing.T) {
 func TestSlowDrainIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := formRing(t, "a", "b")
-		nodes[1].RegisterEntityHost(membership.EntityHost{
+		testenv.RegisterHost(nodes[1], testenv.FakeHost[membership.EntityStats]{
 			Stats:  func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Store: true} },
 			Drain:  func(ctx context.Context) error { <-ctx.Done(); return fmt.Errorf("9 states left: %w", ctx.Err()) },
 			Resume: func(context.Context) error { return nil },
@@ -202,6 +200,6 @@ func TestLastHostIsDrainedOnlyWithTheFlag(t *testing.T) {
 
 func TestStatusShowsAnUnfinishedDrain(t *testing.T) {
 	nodes := formRing(t, "a", "b")
-	nodes[1].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true, Dormant: 9} }})
+	testenv.RegisterStats(nodes[1], func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true, Dormant: 9} })
 	script(t, nodes[0], cli.ExitOK, "status", "; draining: b", "b alive,draining 3")
 }

@@ -1,12 +1,11 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -20,7 +19,7 @@ func cartStats() membership.EntityStats {
 func TestEntityCountsAreShownByKind(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := formRing(t, "a", "b")
-		nodes[1].RegisterEntityHost(membership.EntityHost{Stats: cartStats})
+		testenv.RegisterStats(nodes[1], cartStats)
 		run := func(args ...string) string {
 			return strings.Join(strings.Fields(wantSays(t, cli.ExitOK, append(to(nodes[0]), args...))), " ")
 		}

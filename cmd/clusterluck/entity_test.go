@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"encoding/json"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -156,9 +155,9 @@ func TestCheckAndWaitTellWhetherANodeCanRestart(t *testing.T) {
 		script(t, a, cli.ExitNotFound, "check --restart d")
 		script(t, a, cli.ExitNotFound, "wait --restart d")
 
-		nodes[2].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		testenv.RegisterStats(nodes[2], func() membership.EntityStats {
 			return membership.EntityStats{Kind: "cart", Settling: true, Waiting: 3, Slowest: 4 * time.Second}
-		}})
+		})
 
 		const handoff, slow = "a handoff of kind cart is unfinished on c", "cart: 3 calls waiting, and the slowest took 4s"
 		script(t, a, cli.ExitOK, "check", handoff)

@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"errors"
@@ -10,6 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
@@ -20,7 +19,7 @@ func TestCheckReportsParkedRowsAndPauses(t *testing.T) {
 	var stats [2]atomic.Pointer[membership.EntityStats]
 	for i, n := range nodes {
 		stats[i].Store(&membership.EntityStats{Kind: "mail", Store: true, Parked: 2})
-		n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return *stats[i].Load() }})
+		testenv.RegisterStats(n, func() membership.EntityStats { return *stats[i].Load() })
 	}
 	script(t, nodes[0], cli.ExitDegraded, "check", "kind mail: 2 parked messages or alarms, waiting for a retry or a drop: see clusterluck entity queue mail")
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"parked":{"mail":2}`)

@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 // cookie is a generated cookie, which avoids the 100 ms that stretching a passphrase
@@ -108,5 +109,20 @@ func TestHelpOmitsUnusedConnectionFlags(t *testing.T) {
 		if got := strings.Contains(stdout, "--hostname"); got != tt.asks || !strings.Contains(stdout, "--color") {
 			t.Errorf("help of %s has --hostname: %v, want %v; output:\n%s", tt.command, got, tt.asks, stdout)
 		}
+	}
+}
+
+func TestMessageStartsWithAVersionThatIsTooOld(t *testing.T) {
+	const cause = `node "a" runs a version that is too old`
+	k, err := transport.Start(t.Context(), transport.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: cookie, Admit: func(transport.Peer) error {
+		return &transport.StatusError{Code: "too-old", Text: cause}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	_, stderr, code := command(t, "", "-H", k.Addr(), "-a", cookie, "status")
+	if code != cli.ExitRefused || !strings.Contains(stderr, "clusterluck: "+cause) {
+		t.Errorf("got exit code %d and %q", code, stderr)
 	}
 }

@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"strings"
 	"sync/atomic"
@@ -9,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -16,7 +15,7 @@ func TestCommandsReportAFailingStore(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	var stats atomic.Pointer[membership.EntityStats]
 	stats.Store(&membership.EntityStats{Kind: "cart", Store: true, StoreFault: "disk is\nfull", BacklogUnknown: true})
-	nodes[1].RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return *stats.Load() }})
+	testenv.RegisterStats(nodes[1], func() membership.EntityStats { return *stats.Load() })
 	script(t, nodes[0], cli.ExitDegraded, "check", "some hosts cannot use their store", `kind cart on b: cannot use the store: disk is full`)
 	script(t, nodes[0], cli.ExitDegraded, "check -o ndjson", `"store_faults":["kind cart on b`)
 	script(t, nodes[0], cli.ExitOK, "status", `agree; kind cart on b: cannot use the store: disk is full`)
@@ -36,7 +35,7 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 			{Kind: "order", Store: true, StoreFault: "connection refused"},
 			{Kind: "mail", Store: true, Active: 2, Slowest: time.Second, Messages: 7, OldestMessage: time.Hour},
 		} {
-			n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return stats }})
+			testenv.RegisterStats(n, func() membership.EntityStats { return stats })
 		}
 	}
 	const outage = "kinds cart and order on a, b and c: cannot use the store: connection refused"
@@ -58,9 +57,9 @@ func TestCommandsStateEachProblemOnce(t *testing.T) {
 
 func TestCommandsHaveTheThresholdsOfThePage(t *testing.T) {
 	a := node(t, "a")
-	a.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+	testenv.RegisterStats(a, func() membership.EntityStats {
 		return membership.EntityStats{Kind: "mail", LateAlarms: 1, OldestAlarm: 10 * time.Second, Waiting: 100}
-	}})
+	})
 
 	for _, line := range []string{"check", "entity kinds"} {
 		script(t, a, cli.ExitOK, line, "kind mail: 1 late alarm, by up to 10 s", "kind mail on a: 100 calls waiting")

@@ -1,20 +1,19 @@
 package main
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
 func TestCheckReportsUndeliverableMessages(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	for i, n := range nodes {
-		n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		testenv.RegisterStats(n, func() membership.EntityStats {
 			return membership.EntityStats{Kind: "mail", Store: true, Undeliverable: 5 + i}
-		}})
+		})
 
 	}
 	script(t, nodes[0], cli.ExitOK, "status", "kinds with undeliverable messages: mail")

@@ -33,6 +33,8 @@ type fleet struct {
 	hosts map[string]*proc.Process
 	addrs map[string]string
 
+	unmigrated bool // its hosts may use the compatibility adapter
+
 	// The calls of the ledger.
 	update func(ctx context.Context, key string, n int) error
 	read   func(ctx context.Context, key string) ([]int, error)
@@ -61,7 +63,7 @@ func newFleet(t *testing.T) *fleet {
 		f.killAll()
 		node.Close()
 		log, _ := os.ReadFile(filepath.Join(f.dir, "log"))
-		if bytes.Contains(log, []byte("compatibility adapter")) {
+		if !f.unmigrated && bytes.Contains(log, []byte("compatibility adapter")) {
 			t.Error("a host has used the compatibility adapter, so the run has missed the native path")
 		}
 		if t.Failed() {

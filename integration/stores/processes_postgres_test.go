@@ -3,17 +3,16 @@
 package stores_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 )
-
-// memoryRelease is the release that can neither be told to drain nor move states to a store.
-const memoryRelease = "2bd4d347ae77bdc9f827015e4bdf54d9cf556ca8"
 
 // Each subtest runs hosts as processes under load, and checks that every acknowledged update
 // is there exactly once in the end.
@@ -54,21 +53,19 @@ func TestPostgresProcessesLoseNothing(t *testing.T) {
 		f.start(old, "b")
 		f.start(current, "c")
 		f.start(current, "d")
-		const refusal = "cannot be told to drain"
-		f.underLoad(func() {
-			f.command(current, "b", 1, refusal, "leave")
-			f.command(current, "a", 1, refusal, "remove", "b")
-			f.command(old, "c", 1, refusal, "remove", "b")
-			f.command(current, "a", 1, "without this command", "drain", "b")
-			f.command(current, "a", 0, refusal, "plan", "remove", "b")
-		}, func() {
-			f.command(current, "a", 0, `"ok"`, "remove", "d") // the command drains d, because a would not
-		}, func() {
-			f.stop("b")
-			f.command(current, "c", 0, `"ok"`, "remove", "b")
-		})
+		f.underLoad(
+			func() { f.command(current, "a", 0, "is drained", "drain", "b") },
+			func() { f.command(old, "a", 0, "is drained", "drain", "d") },
+			func() { f.command(current, "a", 0, "hosts entities again", "drain", "b", "--undo") },
+			func() { f.command(old, "c", 0, "hosts entities again", "drain", "d", "--undo") },
+			func() { f.command(old, "c", 0, "ledger", "entity", "kinds") },
+			func() { f.command(current, "a", 0, "ledger", "entity", "kinds") },
+			func() { f.command(old, "c", 0, `"ok"`, "remove", "b") },
+			func() { f.command(current, "a", 0, `"ok"`, "remove", "d") },
+		)
 		f.wantMembers("a", "c", "driver")
 	})
+	t.Run("pools in a mixed cluster", func(t *testing.T) { rollOutPool(t, old, current) })
 	for name, surge := range map[string]bool{"rollout in place": false, "rollout with surge": true} {
 		t.Run(name, func(t *testing.T) { rollOutStore(t, old, current, surge) })
 	}
@@ -93,21 +90,68 @@ func rollOutStore(t *testing.T, old, current string, surge bool) {
 	f.check()
 }
 
+// rollOutPool upgrades the members of a pool, drains one of each version with the command of the other, and rolls
+// back. The hosts have the pool's servers, and this process sends the requests, none of which may fail.
+func rollOutPool(t *testing.T, old, current string) {
+	f, ids := newFleet(t), []string{"a", "b", "c"}
+	for _, id := range ids {
+		f.start(old, id, "-pool")
+	}
+	pool := f.node.Pool("relay")
+	f.await("the pool has all members", func() bool { return pool.Ring().Len() == len(ids) })
+	f.update = func(_ context.Context, key string, n int) error {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		_, err := membership.CallPool[struct{}](ctx, pool, membership.KeyCall{Key: key, Server: "relay", Event: "append", Value: relayed{key, n}})
+		return err
+	}
+
+	replace := func(programs, id string) func() {
+		return func() {
+			f.stop(id)
+			f.start(programs, id, "-pool")
+		}
+	}
+	drain := func(programs, through, id string) func() {
+		return func() {
+			f.command(programs, through, 0, "relay", "drain", id)
+			f.await(id+" has left the pool", func() bool { return !pool.Ring().Has(id) })
+			f.command(programs, through, 0, "relay", "drain", id, "--undo")
+			f.await(id+" is in the pool again", func() bool { return pool.Ring().Has(id) })
+		}
+	}
+	f.underLoad(
+		replace(current, "a"), drain(current, "a", "b"), drain(old, "b", "a"), replace(current, "b"), replace(current, "c"),
+		replace(old, "a"), replace(old, "b"), replace(old, "c"),
+	)
+	if f.failed.Load() > 0 {
+		t.Errorf("%d calls have failed, the last with %s", f.failed.Load(), f.lastFailure())
+	}
+}
+
+// A relayed mirrors the type of that name in testdata/host.
+type relayed struct {
+	Key string
+	N   int
+}
+
 // buildPrograms returns two directories with the programs host and clusterluck: those of
-// memoryRelease, and those of this checkout.
+// the last release, and those of this checkout.
 func buildPrograms(t *testing.T) (old, current string) {
 	const host = "./integration/stores/testdata/host"
-	tree := checkOut(t, memoryRelease, host)
+	tree := checkOut(t, host)
 	old, current = t.TempDir(), t.TempDir()
 	runIn(t, tree, "go", "build", "-buildvcs=false", "-o", old, host, "./cmd/clusterluck")
 	runIn(t, root, "go", "build", "-buildvcs=false", "-o", current, host, "./cmd/clusterluck")
 	return old, current
 }
 
-// checkOut returns a directory with the files of a release, and with one program of this checkout.
-func checkOut(t *testing.T, release, program string) string {
+// checkOut returns a directory with the files of the last release, and with one program of this checkout.
+func checkOut(t *testing.T, program string) string {
+	release, err := os.ReadFile(filepath.Join(root, "scripts/released"))
+	must(t, err)
 	tree := t.TempDir()
-	runIn(t, root, "bash", "scripts/unpack.sh", release, tree)
+	runIn(t, root, "bash", "scripts/unpack.sh", strings.TrimSpace(string(release)), tree)
 	must(t, os.CopyFS(filepath.Join(tree, program), os.DirFS(filepath.Join(root, program))))
 	return tree
 }

@@ -13,15 +13,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership/service"
 )
 
-// viewsRelease is the last release without Kind.Get.
-const viewsRelease = "784da6a4a070e07714d2f98fa2a2cec7dcd3a9f6"
-
 // The test is the web process of docs/entities/split-web-and-worker.md. It reads the progress of a job from each
 // source of Kind.Get, while a worker process runs the job.
 func TestPostgresWebProcessGetsTheStateOfAWorker(t *testing.T) {
 	const program = "./integration/stores/testdata/worker"
 	server := newServer(t)
-	for version, tree := range map[string]string{"old": checkOut(t, viewsRelease, program), "current": root} {
+	for version, tree := range map[string]string{"old": checkOut(t, program), "current": root} {
 		programs := t.TempDir()
 		runIn(t, tree, "go", "build", "-buildvcs=false", "-o", filepath.Join(programs, "host"), program)
 

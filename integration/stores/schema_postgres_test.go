@@ -2,7 +2,7 @@
 
 package stores_test
 
-//lint:file-ignore SA1019 pgstore.New and Claim are deprecated, but must keep working.
+//lint:file-ignore SA1019 Claim is deprecated, but TxStore requires it.
 
 import (
 	"context"
@@ -60,8 +60,8 @@ func TestPostgresSchema(t *testing.T) {
 			execute(t, db, grant+"REVOKE "+missing+" FROM app")
 			_, err := pgstore.NewTx(t.Context(), app, pgstore.Config{})
 			wantError(t, err, "permission denied")
-			if _, err = pgstore.New(t.Context(), app, pgstore.Config{}); (err == nil) != strings.HasSuffix(missing, "queue") {
-				t.Errorf("without %s: got error %v from New", missing, err)
+			if _, err = pgstore.OpenStates(t.Context(), app, pgstore.Config{}); (err == nil) != strings.HasSuffix(missing, "queue") {
+				t.Errorf("without %s: got error %v from OpenStates", missing, err)
 			}
 		}
 		execute(t, db, grant)

@@ -2,8 +2,6 @@
 
 package stores_test
 
-//lint:file-ignore SA1019 pgstore.New is deprecated, but must keep working.
-
 import (
 	"cmp"
 	"context"
@@ -56,7 +54,7 @@ func (p pair) failOver() error {
 
 func TestPostgresSynchronousStandby(t *testing.T) {
 	p := newPair(t)
-	_, err := pgstore.New(t.Context(), p.primary.open(t, setting("synchronous_commit", "local")), pgstore.Config{})
+	_, err := pgstore.NewTx(t.Context(), p.primary.open(t, setting("synchronous_commit", "local")), pgstore.Config{})
 	wantError(t, err, "synchronous_commit is local")
 
 	// Canceling the write would end its wait for the standby, and make it visible.

@@ -2,10 +2,9 @@
 
 package stores_test
 
-//lint:file-ignore SA1019 pgstore.New is deprecated, but must keep working.
-
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/binary"
@@ -60,13 +59,7 @@ func TestPostgresTables(t *testing.T) {
 			for node := range 8 {
 				table := fmt.Sprint([]string{"", "public."}[node%2], "race", round) // two names for one table
 				wg.Go(func() {
-					var err error
-					if node < 4 {
-						_, err = pgstore.New(t.Context(), db, pgstore.Config{Table: table})
-					} else {
-						_, err = pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table})
-					}
-					if err != nil {
+					if _, err := pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -76,8 +69,8 @@ func TestPostgresTables(t *testing.T) {
 	})
 	t.Run("names select separate tables", func(t *testing.T) {
 		execute(t, db, `CREATE SCHEMA app`)
-		for _, table := range []string{"", "select", "one", "app.one", strings.Repeat("a", 63)} {
-			store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+		for _, table := range []string{"", "select", "one", "app.one", strings.Repeat("a", 53)} {
+			store, err := pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table})
 			must(t, err)
 			swap(t, store, 0, "in "+table)
 			wantState(t, store, "in "+table, 1)
@@ -87,7 +80,7 @@ func TestPostgresTables(t *testing.T) {
 		execute(t, db, `CREATE TABLE manual (id bytea PRIMARY KEY, kind bytea NOT NULL, key bytea NOT NULL, version bigint NOT NULL, state bytea NOT NULL);
 			INSERT INTO manual VALUES (sha256(int8send(4) || 'kindkey'), 'kind', 'key', 7, 'stored');
 			CREATE ROLE app; GRANT SELECT, INSERT, UPDATE ON manual TO app; REVOKE CREATE ON SCHEMA public FROM PUBLIC`)
-		store, err := pgstore.New(t.Context(), s.open(t, setting("role", "app")), pgstore.Config{Table: "manual"})
+		store, err := pgstore.OpenStates(t.Context(), s.open(t, setting("role", "app")), pgstore.Config{Table: "manual"})
 		must(t, err)
 		wantState(t, store, "stored", 7)
 		swap(t, store, 7, "updated")
@@ -100,10 +93,10 @@ func TestPostgresTables(t *testing.T) {
 			CREATE TABLE parted (LIKE manual INCLUDING ALL) PARTITION BY HASH (id);
 			CREATE UNLOGGED TABLE part PARTITION OF parted FOR VALUES WITH (MODULUS 1, REMAINDER 0)`)
 		for table, want := range map[string]string{
-			"users": `column "kind" does not exist`, "missing.t": `schema "missing" does not exist`,
+			"users": `column "kind" does not exist`, "missing.t": "does not exist",
 			"unindexed": "no unique or exclusion constraint", "volatile": "volatile is unlogged", "parted": "part is unlogged",
 		} {
-			_, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+			_, err := pgstore.OpenStates(t.Context(), db, pgstore.Config{Table: table})
 			wantError(t, err, want)
 			_, err = pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table})
 			wantError(t, err, want)
@@ -143,8 +136,7 @@ func TestPostgresFailures(t *testing.T) {
 	})
 	t.Run("deadline while the row is locked", func(t *testing.T) {
 		db := s.open(t)
-		store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: "locked"})
-		must(t, err)
+		store := openPlain(t, db, pgstore.Config{Table: "locked"})
 		swap(t, store, 0, "first")
 		tx, err := db.Begin()
 		must(t, err)
@@ -177,15 +169,15 @@ func TestPostgresFailures(t *testing.T) {
 		wantState(t, store, "acknowledged", 2)
 	})
 	t.Run("settings that lose commits", func(t *testing.T) {
-		_, err := pgstore.New(t.Context(), s.open(t, setting("synchronous_commit", "off")), pgstore.Config{})
+		_, err := pgstore.NewTx(t.Context(), s.open(t, setting("synchronous_commit", "off")), pgstore.Config{})
 		wantError(t, err, "synchronous_commit is off")
 		s.crash()
 		must(t, s.start("-c", "fsync=off"))
-		_, err = pgstore.New(t.Context(), s.open(t), pgstore.Config{})
+		_, err = pgstore.NewTx(t.Context(), s.open(t), pgstore.Config{})
 		wantError(t, err, "fsync is off")
 		wantError(t, err, "Config.AllowFsyncOff")
 		openTx(t, s.open(t), pgstore.Config{AllowFsyncOff: true})
-		_, err = pgstore.New(t.Context(), s.open(t, setting("synchronous_commit", "off")), pgstore.Config{AllowFsyncOff: true})
+		_, err = pgstore.NewTx(t.Context(), s.open(t, setting("synchronous_commit", "off")), pgstore.Config{AllowFsyncOff: true})
 		wantError(t, err, "synchronous_commit is off")
 		s.crash()
 		must(t, s.start())
@@ -212,7 +204,7 @@ func TestPostgresFailures(t *testing.T) {
 		if wantError(t, err, "read-only"); !errors.Is(err, entity.ErrStore) {
 			t.Errorf("got error %v, want ErrStore", err)
 		}
-		_, err = pgstore.New(t.Context(), db, pgstore.Config{})
+		_, err = pgstore.NewTx(t.Context(), db, pgstore.Config{})
 		wantError(t, err, "standby")
 	})
 }
@@ -279,15 +271,18 @@ type opener func(*testing.T, *sql.DB, pgstore.Config) entity.Store
 
 // eachStore runs f with both constructors, whose stores write with different statements.
 func eachStore(t *testing.T, f func(*testing.T, opener)) {
-	t.Run("New", func(t *testing.T) { f(t, openPlain) })
+	t.Run("OpenStates", func(t *testing.T) { f(t, openPlain) })
 	t.Run("NewTx", func(t *testing.T) {
 		f(t, func(t *testing.T, db *sql.DB, c pgstore.Config) entity.Store { return openTx(t, db, c) })
 	})
 }
 
+// openPlain returns a store on a table without a queue, which it creates unless it exists.
 func openPlain(t *testing.T, db *sql.DB, c pgstore.Config) entity.Store {
 	t.Helper()
-	store, err := pgstore.New(t.Context(), db, c)
+	execute(t, db, `CREATE TABLE IF NOT EXISTS `+cmp.Or(c.Table, "clusterluck_entities")+
+		` (id bytea PRIMARY KEY, kind bytea NOT NULL, key bytea NOT NULL, version bigint NOT NULL, state bytea NOT NULL)`)
+	store, err := pgstore.OpenStates(t.Context(), db, c)
 	must(t, err)
 	return store
 }

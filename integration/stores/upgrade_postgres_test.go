@@ -20,9 +20,6 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// schema1Release is the last release whose queue has no column for a status.
-const schema1Release = "1885cefbf1753f18e4f6610bda6992bc2c1593d5"
-
 const inboxCount = 40
 
 // A letter is the request of each method of testdata/queue.
@@ -35,38 +32,43 @@ type letter struct {
 	Guarded  bool // all attempts fail until its inbox is opened, so it gets parked
 }
 
-// isWebhook reports whether l is enqueued twice with one request ID. It then waits for a host of this release.
+// isWebhook reports whether l is enqueued twice with one request ID.
 func isWebhook(l letter) bool { return l.N%50 == 5 }
 
 func inboxMethod(name string) entity.Method[letter, struct{}] {
 	return entity.Method[letter, struct{}]{Kind: "inbox", Name: name}
 }
 
-// Three hosts of the last release without the status columns are migrated, upgraded, rolled back and upgraded
-// again, one at a time. Their queue has running, failing, delayed and parked rows throughout, and one host
-// crashes in each rollout.
+// Three hosts of the last release run on a store of format 1 without the status columns. They are migrated, upgraded,
+// rolled back and upgraded again, one at a time. Their queue has running, failing, delayed and parked rows throughout,
+// and one host crashes in each rollout.
 func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 	const program = "./integration/stores/testdata/queue"
 	old, current := t.TempDir(), t.TempDir()
-	runIn(t, checkOut(t, schema1Release, program), "go", "build", "-buildvcs=false", "-o", filepath.Join(old, "host"), program)
+	runIn(t, checkOut(t, program), "go", "build", "-buildvcs=false", "-o", filepath.Join(old, "host"), program)
 	runIn(t, root, "go", "build", "-buildvcs=false", "-o", filepath.Join(current, "host"), program)
 
 	server := newServer(t)
 	db := server.open(t)
+	migrationTarget{migrations: pgstore.Migrations}.createReleased(t, db)
+	store := openTx(t, db, pgstore.Config{})
+	must(t, errorOf(store.Swap(t.Context(), "$store", "id", 0, []byte("AAAAAAAA")))) // an ID without a format
 	p, ids := &postOffice{fleet: newFleet(t)}, []string{"a", "b", "c"}
+	p.unmigrated = true
 	for _, id := range ids {
 		p.start(old, id, "-store", server.url())
 	}
 	// One sender keeps the store that it has opened before the migration, and the other opens its
 	// own later.
-	stopFirst := p.load(openTx(t, db, pgstore.Config{}))
+	stopFirst := p.load(store)
 	defer stopFirst()
 	p.awaitParked()
-	pause(t.Context(), 3*time.Second) // that release saves an error after it has parked the row
+	pause(t.Context(), 3*time.Second) // the adapter saves an error after it has parked the row
 	must(t, pgstore.Migrate(t.Context(), db, pgstore.Config{}))
 	stopSecond := p.load(openTx(t, db, pgstore.Config{}))
 	defer stopSecond()
 	p.awaitProgress()
+	wantOldFormat(t, store, true)
 
 	for round, programs := range []string{current, old, current} {
 		for i, id := range ids {
@@ -76,6 +78,7 @@ func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 				p.stop(id)
 			}
 			p.start(programs, id, "-store", server.url())
+			wantOldFormat(t, store, false)
 			p.awaitProgress()
 		}
 		p.awaitParked()
@@ -172,7 +175,7 @@ func (p *postOffice) awaitProgress() {
 	p.Helper()
 	first := len(p.snapshot())
 	p.await("letters are sent", func() bool { return len(p.snapshot()) >= first+100 })
-	p.awaitDeliveries(slices.DeleteFunc(p.snapshot()[first:], func(l letter) bool { return !l.At.IsZero() || isWebhook(l) }), false)
+	p.awaitDeliveries(slices.DeleteFunc(p.snapshot()[first:], func(l letter) bool { return !l.At.IsZero() }), false)
 }
 
 // awaitDeliveries waits until some letters have arrived. No letter may arrive early, or twice.

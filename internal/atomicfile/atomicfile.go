@@ -12,8 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"github.com/clusterluck/clusterluck/internal/fsync"
 )
 
 // Write replaces path with the output of write. It writes a temporary file in the
@@ -72,7 +70,7 @@ func replace(path string, exact fs.FileMode, write func(io.Writer) error) (err e
 		return err
 	}
 	renamed = true
-	return fsync.Dir(dir)
+	return syncDir(dir)
 }
 
 // writeDevice writes to a file that cannot be replaced, such as /dev/stdout.

@@ -1,7 +1,5 @@
 package clusterhttp_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"bufio"
 	"context"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -491,7 +490,7 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 	}
 	const none, hidden = `"entities":[]`, `"h-entities" hidden>`
 	check(none, hidden)
-	cancel := c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+	cancel := sibling.Of(c).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats {
 		return membership.EntityStats{
 			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,
 		}
@@ -503,18 +502,18 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 	check(`"kind":"cart"`, `class="wide" aria-labelledby="h-entities">`)
 	cancel()
 	check(none, hidden)
-	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} }})
+	sibling.Of(c).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} }})
 	check(`"draining":true`, "<td>cart (draining) | 0 ")
 	check(`"kinds_without_host":["cart"]`, "The entity kind cart has no host.")
-	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+	sibling.Of(c).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats {
 		return membership.EntityStats{Kind: "lot", Store: true, StoreFault: "disk full", BacklogUnknown: true}
 	}})
 
 	check(`"store_fault":"disk full"`, "This node cannot use the store of the entity kind lot.")
 	check(`"backlog_unknown":true`, "<td>lot | 0 active, the rest in the store | 0 calls, slowest 0s | 0 waiting, queue unknown")
-	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "mail", Parked: 2, Paused: true} }})
+	sibling.Of(c).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "mail", Parked: 2, Paused: true} }})
 	check(`"type":"parked"`, "Kind mail: 2 parked messages or alarms")
 	check(`"type":"paused"`, "0 late alarms, 2 parked, paused")
-	c.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "order", Undeliverable: 1} }})
+	sibling.Of(c).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "order", Undeliverable: 1} }})
 	check(`"type":"undeliverable"`, "release cannot handle at least ")
 }

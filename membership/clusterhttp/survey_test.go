@@ -1,7 +1,5 @@
 package clusterhttp_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"context"
 	"encoding/json"
@@ -21,6 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 )
 
 const allAgree = "All 3 nodes agree."
@@ -317,7 +316,7 @@ func TestPageDoesNotVouchForAMemberThatDoesNotAnswer(t *testing.T) {
 		p := newPage(t, b.Node("n1"))
 		p.want(0, allAgree)
 		stuck := make(chan struct{}) // the node stays alive, but cannot report its statistics
-		cancel := b.Node("n2").RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats {
+		cancel := sibling.Of(b.Node("n2")).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats {
 			<-stuck
 			return membership.EntityStats{Kind: "stuck"}
 		}})
@@ -418,7 +417,7 @@ func TestOpenPagesAddBoundedLoad(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		c := clustertest.New(t, members)
 		for _, n := range c.Nodes() {
-			n.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "board"} }})
+			sibling.Of(n).RegisterEntityHost(sibling.Host[membership.EntityStats]{Stats: func() membership.EntityStats { return membership.EntityStats{Kind: "board"} }})
 		}
 		p := newPage(t, c.Node("n1"))
 		elapse(period) // the cluster settles

@@ -100,8 +100,7 @@ type Pending struct {
 	Postponed bool
 
 	// Status is "waiting", "running", "failed", "blocked", "postponed", "crashed" or "parked". In
-	// memory mode, a run shows after a second. It is empty if a host of an earlier release has
-	// listed the row.
+	// memory mode, a run shows after a second.
 	Status string
 }
 
@@ -223,8 +222,8 @@ func (a Admin) DropMessages(ctx context.Context, kind, key string) (int, error) 
 // without using up attempts. In memory mode they wait at their senders, within Kind.MaxQueue.
 //
 // The pause lasts until [Admin.Resume], and applies to hosts that start meanwhile. In store mode it is kept
-// in the Store, and in memory mode for as long as any host of the kind runs. If a host did not answer, or
-// its release cannot pause, the others are paused and the error wraps [ErrIncomplete]. For a kind without
+// in the Store, and in memory mode for as long as any host of the kind runs. If a host did not answer,
+// the others are paused and the error wraps [ErrIncomplete]. For a kind without
 // Handlers, it wraps transport.ErrBadRequest.
 func (a Admin) Pause(ctx context.Context, kind string) error {
 	_, err := a.do(ctx, admin.PauseEvent, admin.Request{Kind: kind})
@@ -238,12 +237,10 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 }
 
 // UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used
-// the old one; see Stats.StoreFormat. A new store starts in the current format. Only that keeps the [Tx.ID] of a message
-// that is sent again after a restore. The switch is permanent: do not start a host of a release without
-// UpgradeStore afterward.
+// the old one. A kind with Handlers does the same to its store in [Start], so no upgrade needs this step.
 //
-// The error wraps [ErrOldHost] if such a host is a member, and [ErrIncomplete] if a member did not answer. UpgradeStore
-// changes nothing until all have answered, and can be repeated.
+// The error wraps [ErrOldHost] if a live host cannot use the current format, and [ErrIncomplete] if one did not
+// answer. UpgradeStore changes nothing until all have answered, and can be repeated.
 func (a Admin) UpgradeStore(ctx context.Context) (changed bool, err error) {
 	r, err := a.do(ctx, admin.FormatEvent, admin.Request{})
 	return r.Count > 0, err

@@ -205,7 +205,6 @@ func newState(kind string, item Item[any]) (admin.NewState, error) {
 }
 
 // shrinkJSON removes the spaces from a long text, and refuses one that is too large for a state of any type.
-// Hosts of earlier releases decode all that they receive.
 func shrinkJSON(text []byte) ([]byte, error) {
 	const (
 		maxText    = 9 * MaxStateSize // an escape takes 6 times its encoding, and a short float up to 9

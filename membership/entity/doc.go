@@ -94,7 +94,7 @@
 //   - A long partition or pause can run a key twice, once on each side. Afterward one state
 //     arrives at the other's host, and Kind.Merge decides.
 //   - A message is given up, and logged, if its reply is lost and it cannot be repeated within
-//     about two minutes, or only on a host of an earlier release.
+//     about two minutes.
 //   - A host that leaves or is removed without draining discards the states that it holds. An
 //     evicted host keeps them, and hands them to their owners once it has rejoined.
 //

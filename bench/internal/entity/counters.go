@@ -161,8 +161,10 @@ func (s *setup) entities(methods bool, doc document) (*counter, *cluster, error)
 		case methods:
 			k.Store, err = pgstore.NewTx(c.ctx, db, pgstore.Config{Table: s.methodsTable(doc)})
 		default:
-			//lint:ignore SA1019 This contender measures the store without a queue.
-			k.Store, err = pgstore.New(c.ctx, db, pgstore.Config{Table: s.table("updates")})
+			config := pgstore.Config{Table: s.table("updates")}
+			if _, err = pgstore.NewTx(c.ctx, db, config); err == nil { // creates the table
+				k.Store, err = pgstore.OpenStates(c.ctx, db, config)
+			}
 		}
 		if err == nil {
 			n.host, err = entity.Start(c.ctx, n.Cluster, k)

@@ -26,10 +26,10 @@
 // commit and never serves a stale read:
 //
 //   - Keep fsync and synchronous_commit enabled, as they are by default, and the
-//     tables logged. New and NewTx fail otherwise; see [Config.AllowFsyncOff].
-//   - Connect only to the primary. New, NewTx and the reads of a key fail on a standby.
+//     tables logged. NewTx fails otherwise; see [Config.AllowFsyncOff].
+//   - Connect only to the primary. NewTx and the reads of a key fail on a standby.
 //   - If a standby can be promoted, replicate to it synchronously, and stop the
-//     old primary first. New and NewTx then refuse synchronous_commit=local.
+//     old primary first. NewTx then refuses synchronous_commit=local.
 //   - Do not cancel a write that waits for a standby, as pg_cancel_backend does.
 //     The server then acknowledges a commit that the standby lacks.
 //   - Do not put a proxy in between that caches reads, or repeats or cancels writes.

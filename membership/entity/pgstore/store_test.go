@@ -23,7 +23,7 @@ func TestNewValidatesTableName(t *testing.T) {
 		"1a":          false, "a.": false, ".a": false, "a.b.c": false, "a b": false, "a\n": false, `a"; --`: false,
 	} {
 		want := map[bool]string{true: "nil database", false: "invalid Config.Table"}[valid]
-		if _, err := New(t.Context(), nil, Config{Table: table}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := OpenStates(t.Context(), nil, Config{Table: table}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("table %q: got error %v, want %q", table, err, want)
 		}
 	}

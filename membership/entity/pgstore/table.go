@@ -20,6 +20,8 @@ const (
 	maxTxName = 53
 )
 
+var errNoTable = errors.New("it does not exist")
+
 var tableName = regexp.MustCompile(`^([a-z_][a-z0-9_]{0,62}\.)?([a-z_][a-z0-9_]{0,62})$`)
 
 // A table is the name of a store's table, with the schema in which it was found.
@@ -49,15 +51,24 @@ func (c Config) validate(maxLen int) error {
 	return sqlbase.CheckConnections(c.MaxConns, c.ConnectTimeout)
 }
 
-// openTable finds or creates the table that has a valid name.
-func openTable(ctx context.Context, p *sqlbase.DB, locks *lockWatch, name string) (table, error) {
+// openOrCreateTable is like openTable, but creates a missing table.
+func openOrCreateTable(ctx context.Context, p *sqlbase.DB, locks *lockWatch, name string) (table, error) {
 	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
+	t, err := openTable(ctx, p, locks, name)
+	if !errors.Is(err, errNoTable) {
+		return t, err
+	}
+	if err := createTable(ctx, p, quoteParts(name)); err != nil {
+		return table{}, fmt.Errorf("create table %s: %w", name, err)
+	}
+	return openTable(ctx, p, locks, name)
+}
+
+// openTable finds and checks the table that has a valid name.
+func openTable(ctx context.Context, p *sqlbase.DB, locks *lockWatch, name string) (table, error) {
 	t, err := findTable(ctx, p, name)
 	if errors.Is(err, sql.ErrNoRows) {
-		if err := createTable(ctx, p, quoteParts(name)); err != nil {
-			return table{}, fmt.Errorf("create table %s: %w", name, err)
-		}
-		t, err = findTable(ctx, p, name)
+		err = errNoTable
 	}
 	if err == nil {
 		locks.table.Store(&t)
@@ -82,7 +93,7 @@ func findTable(ctx context.Context, p *sqlbase.DB, name string) (table, error) {
 // quoteParts quotes each part of a valid name, which may be a keyword.
 func quoteParts(name string) string { return `"` + strings.ReplaceAll(name, ".", `"."`) + `"` }
 
-// createTable creates the table of New with its index, unless another process has just done so.
+// createTable creates the table of states with its index, unless another process has just done so.
 func createTable(ctx context.Context, p *sqlbase.DB, quoted string) error {
 	tables := sqlbase.Migration(migrationFiles, sqlbase.TablesFile, defaultTable)
 	create, _, _ := strings.Cut(tables[strings.Index(tables, "CREATE TABLE"):], ";")

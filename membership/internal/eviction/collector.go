@@ -32,7 +32,7 @@ const (
 
 // A Collector decides when the next epoch begins. A node can catch up with one collection but not
 // with two, so that requires a vote from every member, which means that it has saved this epoch.
-// Only members with Config.ForgetAfter vote, so older releases prevent the first collection.
+// Only members with Config.ForgetAfter vote.
 type Collector struct {
 	cfg     Config
 	replica *replica.Replica

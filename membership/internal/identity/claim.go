@@ -78,7 +78,7 @@ func (c Claim) Encode() []byte {
 	return b
 }
 
-// parseClaim reports false if b is no claim, as from a plain kernel or an earlier release.
+// parseClaim reports false if b is no claim, as from a plain kernel.
 func parseClaim(b []byte) (Claim, bool) {
 	if len(b) < claimHead || string(b[:len(claimMagic)]) != claimMagic {
 		return Claim{}, false

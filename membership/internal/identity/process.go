@@ -9,7 +9,7 @@ import (
 // A Process describes one of the processes that may have the same node ID.
 type Process struct {
 	// Born is when it started, as in its liveness record. It is 0 if the process
-	// does not state it, as an earlier release does not.
+	// does not state it, as a client does not.
 	Born uint64
 	// InRing reports that it is a member rather than a standalone node.
 	InRing bool
@@ -22,7 +22,7 @@ type Process struct {
 // that the two never choose different losers.
 func (p Process) Outranks(holder Process, admitted uint64) bool {
 	switch {
-	case p.Born == 0: // an earlier release, for which the holder always wins
+	case p.Born == 0: // an unknown birth, for which the holder always wins
 		return false
 	case p.InRing != holder.InRing:
 		return p.InRing

@@ -1,7 +1,5 @@
 package scenario_test
 
-//lint:file-ignore SA1019 The tests stand in for package entity or service, through methods that must keep working.
-
 import (
 	"log"
 	"log/slog"
@@ -10,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -73,7 +72,7 @@ func TestEachEventIsLoggedOnce(t *testing.T) {
 		w.ok("register", w.Node("n2").Pool(worker).Register(w.Context()))
 		w.Network().Cut("n1", "n2")
 		elapse(time.Minute)
-		n1.ReportDiscarded("cart", 2, "a test")
+		sibling.Of(n1).ReportDiscarded("cart", 2, "a test")
 
 		for _, kind := range []membership.EventKind{
 			membership.Entered, membership.Down, membership.Conflict, membership.Reweighted, membership.Changed, membership.Relayed, membership.Discarded,

@@ -19,6 +19,9 @@ type dialError struct {
 
 // dialed wraps a connection error with an explanation and an exit code.
 func dialed(addr string, err error) error {
+	if status, ok := errors.AsType[*transport.StatusError](err); ok && status.Code == "too-old" {
+		return cli.Errorf(cli.ExitRefused, "%s", cli.Line(status.Text))
+	}
 	d := &dialError{addr, err}
 	if cli.Code(err) == cli.ExitFailed {
 		return cli.Errorf(cli.ExitUnreachable, "%w", d)

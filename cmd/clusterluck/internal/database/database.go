@@ -98,8 +98,7 @@ func (db *DB) openStore(ctx context.Context, table string) (entity.Store, error)
 	// The program has already decided whether it accepts the server's durability.
 	c := pgstore.Config{Table: table, MaxConns: maxConns, AllowFsyncOff: true, Logger: quiet}
 	if lacksQueue {
-		//lint:ignore SA1019 NewTx would add a queue to the application's database.
-		return pgstore.New(ctx, db.pool, c)
+		return pgstore.OpenStates(ctx, db.pool, c) // NewTx would add a queue to the application's database
 	}
 	return pgstore.NewTx(ctx, db.pool, c)
 }

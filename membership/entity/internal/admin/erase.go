@@ -9,7 +9,7 @@ import (
 )
 
 // EraseEvent erases a key. It goes to the hosts of all kinds, because a message in memory waits at its sender, and
-// to the key's owner. Reply.Count counts the state and the messages. Releases before store format 2 lack the event.
+// to the key's owner. Reply.Count counts the state and the messages.
 const EraseEvent = "erase"
 
 func (h *Host) handleErase(ctx context.Context, q Request) (r Reply, err error) {

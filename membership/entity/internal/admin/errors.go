@@ -30,7 +30,7 @@ func (h *Host) HandOverErrors(ctx context.Context) {
 		}
 		ref := protocol.HostServer(h.Kind) + "@" + id
 		_, err := genserver.Call[struct{}](ctx, router.Cluster().Kernel(), ref, protocol.ErrorsEvent, failures)
-		if err == nil || ctx.Err() != nil { // otherwise that host may be of an older release
+		if err == nil || ctx.Err() != nil {
 			return
 		}
 	}

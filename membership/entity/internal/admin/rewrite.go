@@ -33,8 +33,8 @@ type Schema struct {
 	Documents bool   `cbor:"3,keyasint,omitempty"`
 	Alarms    int    `cbor:"4,keyasint,omitempty"` // their number
 
-	// CountsAlarms reports that Alarms is valid. Hosts and tokens of releases before store format 2
-	// lack both.
+	// CountsAlarms reports that Alarms is valid. The previous version requires it, and the tokens of
+	// store format 1 lack both.
 	CountsAlarms bool `cbor:"5,keyasint,omitempty"`
 }
 

@@ -21,7 +21,7 @@ func ConflictAfter(work time.Duration) error {
 // SlowUpdate is the duration of a handler from which its run takes much of a key's rest among separated instances.
 const SlowUpdate = 50 * time.Millisecond
 
-// LostWork returns the time in a result of [ConflictAfter]. It is 0 for the conflict of an earlier release.
+// LostWork returns the time in a result of [ConflictAfter]. It is 0 for any other error.
 func LostWork(conflict error) time.Duration {
 	remote, ok := errors.AsType[*genserver.Error](conflict)
 	if !ok || len(remote.Data) != 4 {

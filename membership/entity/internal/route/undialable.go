@@ -22,7 +22,7 @@ func (p *Placement) OutOfReach(id string) bool {
 
 // undialableMembers returns the live members that have announced that they cannot be dialed. It returns
 // none if one of the hosts keeps states in memory, where a key must have a single owner, or if a member
-// has an earlier release, which would compute other owners.
+// announces nothing about it, as one with seeds does, and so would compute other owners.
 func undialableMembers(members []membership.Member, hosts map[string]Host) map[string]bool {
 	for _, h := range hosts {
 		if !h.Instance.Stored() {

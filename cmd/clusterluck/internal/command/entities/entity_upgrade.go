@@ -15,13 +15,12 @@ import (
 func newEntityUpgradeStoreCommand(e *app.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "upgrade-store",
-		Short: "switch the stores to the current format, as the last step of an upgrade",
-		Long: `upgrade-store lets the hosts write store format 2, which releases without this command cannot read.
-Run it once you will not roll back to such a release; it cannot be undone. It changes nothing while
-such a host is a member, or a member does not answer. A new store needs no upgrade.
+		Short: "switch the stores to the current format",
+		Long: `upgrade-store switches the stores to format 2, which cannot be undone. A host does that by itself when it
+starts, so no upgrade needs this command. It changes nothing while a live host cannot use that
+format, or does not answer.
 
-With --database, it needs no answer, because every replica can read format 2. Replicas that are out
-of reach switch within a minute. It cannot detect older hosts that have seeds: stop those first.`,
+With --database, it needs no answer, and so cannot detect such a host: stop those first.`,
 		Example: "  clusterluck entity upgrade-store",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -39,7 +38,7 @@ of reach switch within a minute. It cannot detect older hosts that have seeds: s
 	}
 }
 
-// upgradeStore asks the hosts first, because they check the members' releases, and switch at once.
+// upgradeStore asks the hosts first, because they check that all members can follow.
 func upgradeStore(ctx context.Context, e *app.Env) (changed bool, _ error) {
 	direct := func(ctx context.Context, db *database.DB) error {
 		wrote, err := entity.StoreAdmin{Store: db.Store}.UpgradeStore(ctx)

@@ -160,7 +160,7 @@ func (im *importer) pauseKind(ctx context.Context, kind string) error {
 	case im.target.all:
 		return fmt.Errorf("%w; --no-pause imports without a pause", err)
 	}
-	// An import of one kind also works with the releases that cannot pause.
+	// An import of one kind needs no pause.
 	im.env.Note("%s; overdue alarms run during the import", cli.Message(err.Error()))
 	return nil
 }

@@ -48,7 +48,7 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 	)
 	running := make(runningSet)
 	ask := func(server inKind, keys [][]byte) {
-		// Outgoing interceptors see only the delivery. A host of an earlier release lacks the event.
+		// Outgoing interceptors see only the delivery.
 		m := genserver.Message{Ref: server.name, Event: protocol.RunningEvent, Value: keys, Intercepted: true}
 		ids, _ := genserver.Do[[]string](ctx, x.router.Cluster().Kernel(), m)
 		mu.Lock()

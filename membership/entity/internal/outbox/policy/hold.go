@@ -70,7 +70,7 @@ func (h Hold) With(ids []string, now time.Time) Hold {
 
 // StopsCalls reports whether the updates of the key wait for the hold.
 //
-// A host of an earlier release runs a key's backlog without ever letting the key rest. Updates that waited
+// A host that ignores holds runs a key's backlog without ever letting the key rest. Updates that waited
 // for it would starve. So after maxHandovers turns without a rest they proceed, at the risk of making a
 // handler run again.
 func (h Hold) StopsCalls() bool { return len(h.rows) > 0 && h.handovers < maxHandovers }

@@ -1,7 +1,4 @@
-// Package fsync flushes directories for the commands that replace files.
-//
-// Released commands import it, so it must keep its path and its API.
-package fsync
+package atomicfile
 
 import (
 	"errors"
@@ -10,10 +7,10 @@ import (
 	"syscall"
 )
 
-// Dir makes earlier renames in dir durable. It does nothing where a directory cannot
+// syncDir makes earlier renames in dir durable. It does nothing where a directory cannot
 // be synced: on Windows, and on file systems that reject the call, as some network and
 // FUSE file systems do.
-func Dir(dir string) error {
+func syncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package fsync
+package atomicfile
 
 import (
 	"errors"
@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-func TestDir(t *testing.T) {
+func TestSyncDir(t *testing.T) {
 	for dir, want := range map[string]error{
 		t.TempDir():                           nil,
 		"/proc":                               nil, // its fsync fails with EINVAL
 		filepath.Join(t.TempDir(), "missing"): fs.ErrNotExist,
 	} {
-		if err := Dir(dir); !errors.Is(err, want) {
-			t.Errorf("Dir(%q) = %v, want %v", dir, err, want)
+		if err := syncDir(dir); !errors.Is(err, want) {
+			t.Errorf("syncDir(%q) = %v, want %v", dir, err, want)
 		}
 	}
 }
