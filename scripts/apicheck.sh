@@ -1,56 +1,45 @@
 #!/usr/bin/env bash
-# Compares the working tree with every release. Exits 1 if the exported Go API
+# Compares the working tree with the last release. Exits 1 if the exported Go API
 # has an incompatible change, or if a subcommand or a flag is no longer listed
 # in the help of clusterluck or ringbench.
 #
-# The API includes the root module's internal packages that a release's commands
-# import: "go get -tool" builds a command with its user's version of the root.
-# Those that its tests import must keep their paths: a user's "go mod tidy" loads them.
+# It accepts a removal that the changelog's section "Upgrading from RELEASE" names:
+# as package.Name, as Type.Member, or as "clusterluck serve --flag".
 set -euo pipefail
 shopt -s inherit_errexit 2>/dev/null || true # bash 4.4 and later
 cd "$(dirname "$0")/.."
-. scripts/modules.sh
 . scripts/released.sh
 export LC_ALL=C
 
 # libraries TREE prints the top-level directories that contain public packages.
 libraries() {
-	local patterns=(./... ./transport/... ./membership/...)
-	[ ! -d "$1/observe" ] || patterns+=(./observe/...)
-	go -C "$1" list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' "${patterns[@]}" |
+	go -C "$1" list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' ./... ./transport/... ./membership/... ./observe/... |
 		grep -Ev '/internal(/|$)' | cut -d/ -f4 | sort -u
 }
 
-# internals TREE prints the root module's internal packages that the commands import.
-internals() {
-	go -C "$1" list -f '{{join .Imports "\n"}}' ./cmd/clusterluck/... ./cmd/ringbench/... |
-		sed -n "s|^$module/internal/|internal/|p" | sort -u
-}
-
-# lost_paths TREE prints the root module's internal packages that TREE's other released modules
-# import, and that no longer exist. Like "go mod tidy", it includes tests and ignores build tags.
-lost_paths() {
-	local dir
-	for dir in "${released[@]:1}"; do
-		[ ! -d "$1/$dir" ] || find "$1/$dir" -name '*.go' -exec sed -n "s|.*\"$module/\(internal/[^\"]*\)\"\$|\1|p" {} +
-	done | sort -u | while read -r dir; do
-		compgen -G "$dir/*.go" >/dev/null || echo "$dir: removed, which breaks go mod tidy"
-	done
-}
-
-# compare TREE DIR FLAG prints the incompatible changes in DIR since TREE. FLAG tells apidiff
-# what to compare: -m for all public packages below DIR, or -allow-internal for DIR itself.
+# compare TREE DIR prints the incompatible changes of the public packages below DIR since TREE.
 compare() {
-	local tree=$1 dir=$2 flag=$3 new=$tmp/new.${2//\//.}.api
+	local tree=$1 dir=$2
 	if [ ! -d "$dir" ]; then
 		echo "$dir: removed"
 		return
 	fi
-	(cd "$tree" && "$tmp/apidiff" "$flag" -w "$tmp/old.api" "$module/$dir")
-	[ -f "$new" ] || "$tmp/apidiff" "$flag" -w "$new" "$module/$dir"
-	"$tmp/apidiff" "$flag" -incompatible "$tmp/old.api" "$new" >"$tmp/diff" 2>"$tmp/log" ||
+	(cd "$tree" && "$tmp/apidiff" -m -w "$tmp/old.api" "$module/$dir")
+	"$tmp/apidiff" -m -w "$tmp/new.api" "$module/$dir"
+	"$tmp/apidiff" -m -incompatible "$tmp/old.api" "$tmp/new.api" >"$tmp/diff" 2>"$tmp/log" ||
 		die "apidiff: $(cat "$tmp/log")"
 	sed -n "s|^- |$dir: |p" "$tmp/diff"
+}
+
+# unnamed copies its input, a list of changes, except the removals that the changelog names.
+unnamed() {
+	local change name
+	awk -v title="Upgrading from ${release:0:8}" '/^## / { inside = substr($0, 4) == title } inside' CHANGELOG.md >"$tmp/steps"
+	while read -r change; do
+		# "membership: ./entity.(*Host[S]).Close: removed" has the name Host.Close, and "hashring: New: removed" hashring.New.
+		name=$(sed -E 's/: removed$//; s/, method set of .*//; s/\[[^]]*\]//g; s/[(*)]//g; s/: /./; s|.*/||; s/.*\.([^.]+\.[^.]+)$/\1/' <<<"$change")
+		[[ $change == *': removed' ]] && grep -qwF -e "$name" "$tmp/steps" || echo "$change"
+	done
 }
 
 # literals TREE prints the changes since TREE that break struct literals without field
@@ -92,24 +81,17 @@ commands() {
 GOWORK=off go -C tools build -o "$tmp/apidiff" golang.org/x/exp/cmd/apidiff
 go build -o "$tmp/unkeyed" ./internal/tidy/unkeyed
 commands . "$tmp/new.usage"
-status=0
-for release in $releases; do
-	dirs=$(libraries "$tmp/$release")
-	shared=$(internals "$tmp/$release")
-	{
-		for dir in $dirs; do compare "$tmp/$release" "$dir" -m; done
-		for dir in $shared; do compare "$tmp/$release" "$dir" -allow-internal; done
-		lost_paths "$tmp/$release"
-		literals "$tmp/$release"
-	} >"$tmp/breaks"
-	commands "$tmp/$release" "$tmp/old.usage"
-	comm -23 "$tmp/old.usage" "$tmp/new.usage" | sed 's/$/: removed/' >>"$tmp/breaks"
-	if [ -s "$tmp/breaks" ]; then
-		echo "apicheck.sh: incompatible with ${release:0:7}:" >&2
-		cat "$tmp/breaks" >&2
-		status=1
-	else
-		echo "compatible with ${release:0:7}: ${dirs//$'\n'/, }, $(grep -c . <<<"$shared" || true) internal packages, and $(grep -c . "$tmp/old.usage") subcommands and flags"
-	fi
-done
-exit $status
+commands "$tmp/release" "$tmp/old.usage"
+dirs=$(libraries "$tmp/release")
+{
+	for dir in $dirs; do compare "$tmp/release" "$dir"; done
+	literals "$tmp/release"
+	comm -23 "$tmp/old.usage" "$tmp/new.usage" | sed 's/$/: removed/'
+} >"$tmp/changes"
+unnamed <"$tmp/changes" >"$tmp/breaks"
+if [ -s "$tmp/breaks" ]; then
+	echo "apicheck.sh: incompatible with ${release:0:8}, and not a removal that CHANGELOG.md names:" >&2
+	cat "$tmp/breaks" >&2
+	exit 1
+fi
+echo "compatible with ${release:0:8}: ${dirs//$'\n'/, }, and $(grep -c . "$tmp/old.usage") subcommands and flags; CHANGELOG.md names $(wc -l <"$tmp/changes") removals"

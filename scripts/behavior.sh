@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Runs the tables of integration/lifecycle against a release, and prints the rows
 # that are worse in the working tree's recorded tables. Such a row is no failure:
-# fix it, or explain it in the upgrade steps.
+# fix it, or explain it in the changelog.
 #
-#   scripts/behavior.sh [COMMIT]    the default is the last commit in scripts/released
+#   scripts/behavior.sh [COMMIT]    the default is the commit in scripts/released
 set -euo pipefail
 cd "$(dirname "$0")/.."
-release=${1:-$(awk '/^[^#]/ { commit = $1 } END { print commit }' scripts/released)}
+release=${1:-$(cat scripts/released)}
 package=integration/lifecycle
 
 tmp=$(mktemp -d)

@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 # Sourced by apicheck.sh and upgradecheck.sh, from the root of the repository.
 #
-# scripts/released lists the released commits in full, one per line, oldest
-# first. This file sets $releases to those commits, and unpacks each
-# into $tmp/COMMIT. $tmp is removed on exit.
+# scripts/released holds the full hash of the last release. This file sets $release
+# to that commit, and unpacks it into $tmp/release. $tmp is removed on exit.
 
 module=github.com/clusterluck/clusterluck
 tmp=$(mktemp -d)
@@ -24,9 +23,7 @@ build() {
 	go -C "$1/cmd/$2" build -buildvcs=false -o "$3" . || die "cannot build $2 in $1"
 }
 
-releases=$(grep -o '^[^# ][^# ]*' scripts/released) || die "scripts/released lists no commit"
-for release in $releases; do
-	git cat-file -e "$release^{commit}" 2>/dev/null ||
-		die "released commit $release is not in this clone; if the clone is shallow, run git fetch --unshallow"
-	scripts/unpack.sh "$release" "$tmp/$release"
-done
+release=$(cat scripts/released)
+git cat-file -e "$release^{commit}" 2>/dev/null ||
+	die "released commit $release is not in this clone; if the clone is shallow, run git fetch --unshallow"
+scripts/unpack.sh "$release" "$tmp/release"

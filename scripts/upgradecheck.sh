@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Starts a three-node cluster of each release on loopback, and upgrades it to the
+# Starts a three-node cluster of the last release on loopback, and upgrades it to the
 # working tree one node at a time, over the same data directories. Exits 1 if a
 # node or a client of either version fails, misses a change, or disagrees about
-# the owners of keys. A release that can forget former members is also upgraded
-# after it has done so.
+# the owners of keys. It then does the same with a cluster that has
+# forgotten a former member.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/released.sh
@@ -96,91 +96,87 @@ step() { echo "${release:0:7}: $*"; }
 
 seq -f 'key-%g' 300 >"$tmp/keys"
 build . clusterluck "$tmp/new"
-for release in $releases; do
-	build "$tmp/$release" clusterluck "$tmp/old"
-	dir=$tmp/$release.run
-	mkdir "$dir"
+build "$tmp/release" clusterluck "$tmp/old"
+dir=$tmp/run
+mkdir "$dir"
 
-	step "old nodes form a cluster"
-	start old a --ring upgrade --weight 1
-	start old b --weight 2 --meet "$(addr a)"
-	start old c --weight 3 --meet "$(addr a)"
+step "old nodes form a cluster"
+start old a --ring upgrade --weight 1
+start old b --weight 2 --meet "$(addr a)"
+start old c --weight 3 --meet "$(addr a)"
+expect "a:1 b:2 c:3" a b c
+
+step "a new node reads an old data directory while no peer is up"
+stop a
+stop b
+stop c
+start new a
+expect "a:1 b:2 c:3" a
+start old b
+start old c
+expect "a:1 b:2 c:3" a b c
+
+step "nodes of both versions change the ring"
+reweigh old a b 4
+expect "a:1 b:4 c:3" a b c
+reweigh new b a 5
+expect "a:5 b:4 c:3" a b c
+
+step "a new node joins through an old one, and an old node through a new one"
+start new d --weight 6 --meet "$(addr b)"
+start old e --weight 7 --meet "$(addr a)"
+expect "a:5 b:4 c:3 d:6 e:7" a b c d e
+
+step "each version removes a node of the other"
+ask old b remove d 127.0.0.1 "$(cat "$dir/d.port")" >/dev/null
+expect "a:5 b:4 c:3 e:7" a b c e
+ask old a plan remove e >/dev/null
+ask new a commit --yes >/dev/null
+expect "a:5 b:4 c:3" a b c
+stop d
+stop e
+
+step "the remaining nodes are upgraded, and learn the changes made meanwhile"
+stop b
+reweigh new c a 1
+start new b
+expect "a:1 b:4 c:3" a b c
+stop c
+reweigh new a b 2
+start new c
+expect "a:1 b:2 c:3" a b c
+ask old a check >/dev/null
+ask new a check >/dev/null
+stop a
+stop b
+stop c
+
+dir=$tmp/collected
+mkdir "$dir"
+forgetting=(--forget-after 1s)
+
+step "old nodes collect a tombstone"
+start old a --ring upgrade --weight 1 "${forgetting[@]}"
+start old b --weight 2 --meet "$(addr a)" "${forgetting[@]}"
+start old c --weight 3 --meet "$(addr a)" "${forgetting[@]}"
+start old d --weight 4 --meet "$(addr a)" "${forgetting[@]}"
+expect "a:1 b:2 c:3 d:4" a b c d
+forget old d a b c
+expect "a:1 b:2 c:3" a b c
+
+step "that cluster is upgraded, and collects again after each node"
+for upgraded in a:e:new b:f:old c:g:new; do
+	IFS=: read -r member visitor version <<<"$upgraded"
+	stop "$member"
+	start new "$member" "${forgetting[@]}"
 	expect "a:1 b:2 c:3" a b c
-
-	step "a new node reads an old data directory while no peer is up"
-	stop a
-	stop b
-	stop c
-	start new a
-	expect "a:1 b:2 c:3" a
-	start old b
-	start old c
+	start "$version" "$visitor" --weight 4 --meet "$(addr c)" "${forgetting[@]}"
+	expect "a:1 b:2 c:3 $visitor:4" a b c "$visitor"
+	forget "$version" "$visitor" a b c
 	expect "a:1 b:2 c:3" a b c
-
-	step "nodes of both versions change the ring"
-	reweigh old a b 4
-	expect "a:1 b:4 c:3" a b c
-	reweigh new b a 5
-	expect "a:5 b:4 c:3" a b c
-
-	step "a new node joins through an old one, and an old node through a new one"
-	start new d --weight 6 --meet "$(addr b)"
-	start old e --weight 7 --meet "$(addr a)"
-	expect "a:5 b:4 c:3 d:6 e:7" a b c d e
-
-	step "each version removes a node of the other"
-	ask old b remove d 127.0.0.1 "$(cat "$dir/d.port")" >/dev/null
-	expect "a:5 b:4 c:3 e:7" a b c e
-	ask old a plan remove e >/dev/null
-	ask new a commit --yes >/dev/null
-	expect "a:5 b:4 c:3" a b c
-	stop d
-	stop e
-
-	step "the remaining nodes are upgraded, and learn the changes made meanwhile"
-	stop b
-	reweigh new c a 1
-	start new b
-	expect "a:1 b:4 c:3" a b c
-	stop c
-	reweigh new a b 2
-	start new c
-	expect "a:1 b:2 c:3" a b c
-	ask old a check >/dev/null
-	ask new a check >/dev/null
-	stop a
-	stop b
-	stop c
-
-	"$tmp/old" serve --help >"$dir/help"
-	grep -q -e --forget-after "$dir/help" || continue
-	dir=$tmp/$release.collected
-	mkdir "$dir"
-	forgetting=(--forget-after 1s)
-
-	step "old nodes collect a tombstone"
-	start old a --ring upgrade --weight 1 "${forgetting[@]}"
-	start old b --weight 2 --meet "$(addr a)" "${forgetting[@]}"
-	start old c --weight 3 --meet "$(addr a)" "${forgetting[@]}"
-	start old d --weight 4 --meet "$(addr a)" "${forgetting[@]}"
-	expect "a:1 b:2 c:3 d:4" a b c d
-	forget old d a b c
-	expect "a:1 b:2 c:3" a b c
-
-	step "that cluster is upgraded, and collects again after each node"
-	for upgraded in a:e:new b:f:old c:g:new; do
-		IFS=: read -r member visitor version <<<"$upgraded"
-		stop "$member"
-		start new "$member" "${forgetting[@]}"
-		expect "a:1 b:2 c:3" a b c
-		start "$version" "$visitor" --weight 4 --meet "$(addr c)" "${forgetting[@]}"
-		expect "a:1 b:2 c:3 $visitor:4" a b c "$visitor"
-		forget "$version" "$visitor" a b c
-		expect "a:1 b:2 c:3" a b c
-	done
-	ask old a check >/dev/null
-	ask new a check >/dev/null
-	stop a
-	stop b
-	stop c
 done
+ask old a check >/dev/null
+ask new a check >/dev/null
+stop a
+stop b
+stop c

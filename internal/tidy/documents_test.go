@@ -200,17 +200,14 @@ func TestCheckLinks(t *testing.T) {
 }
 
 // checkIndex finds pages below docs that the manual's index does not link to. A link
-// to docs/benchmarks covers the generated pages in it, the entities and the internals
-// have indexes of their own, and forwarding pages need no link.
+// to docs/benchmarks covers the generated pages in it, and the entities and the internals
+// have indexes of their own.
 func checkIndex(repo *tree) []string {
 	const index, generated = "docs/README.md", "docs/benchmarks"
 	if !exists(repo, index) {
 		return []string{index + ": no such file"}
 	}
 	reached := map[string]bool{index: true}
-	for _, file := range forwardingPages {
-		reached[file] = true
-	}
 	for _, list := range []string{index, "docs/entities/README.md", "docs/internals/README.md"} {
 		if !exists(repo, list) {
 			continue

@@ -13,25 +13,6 @@ import (
 // pageReference matches the path of a page from the repository's root, and its anchor.
 var pageReference = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
-// forwardingPages exist only because released programs and manifests name them.
-var forwardingPages = []string{
-	"docs/concepts/entities.md",
-	"docs/concepts/entity-modes.md",
-	"docs/deployment.md",
-	"docs/how-to/back-up-and-restore.md",
-	"docs/how-to/deduplicate-requests.md",
-	"docs/how-to/move-to-another-store.md",
-	"docs/how-to/run-a-service.md",
-	"docs/how-to/throttle-a-service.md",
-	"docs/how-to/use-locks.md",
-	"docs/how-to/use-mysql.md",
-	"docs/how-to/use-postgresql.md",
-	"docs/how-to/write-a-store.md",
-	"docs/operations.md",
-	"docs/reference/events.md",
-	"docs/reference/stores.md",
-}
-
 // checkReferences finds references to missing pages or headings in the files that are
 // not pages: in comments, messages, help texts, scripts and alert rules.
 func checkReferences(repo *tree) (findings []string) {
@@ -50,11 +31,7 @@ func checkReferences(repo *tree) (findings []string) {
 				continue
 			}
 			for _, m := range pageReference.FindAllStringSubmatch(line, -1) {
-				fault := referenceFault(repo, m[1], m[2])
-				if slices.Contains(forwardingPages, m[1]) {
-					fault = "the page has moved; see docs/README.md"
-				}
-				if fault != "" {
+				if fault := referenceFault(repo, m[1], m[2]); fault != "" {
 					findings = append(findings, fmt.Sprintf("%s:%d: %s: %s", name, i+1, m[0], fault))
 				}
 			}
@@ -87,20 +64,20 @@ func TestCheckReferences(t *testing.T) {
 		{
 			name: "a comment, a message, an alert and a script",
 			tree: map[string]string{
-				"docs/a.md": "# A\n", "docs/operations.md": "",
+				"docs/a.md":     "# A\n",
 				"a/a.go":        "// See docs/b.md.\npackage a\nconst m = \"failed: see docs/a.md#b\"\n",
 				"deploy/a.yaml": "url: https://example.com/blob/main/docs/a.md#c\n",
 				"scripts/a.sh":  "page=docs/operations.md\n",
 			},
 			wants: []string{
 				"a/a.go:1: docs/b.md: no such page", "a/a.go:3: docs/a.md#b: no such heading",
-				"deploy/a.yaml:1: docs/a.md#c: no such heading", "scripts/a.sh:1: docs/operations.md: the page has moved",
+				"deploy/a.yaml:1: docs/a.md#c: no such heading", "scripts/a.sh:1: docs/operations.md: no such page",
 			},
 		},
 	})
 }
 
-// releasedReferences lists the pages and headings that released programs, alerts and
+// releasedReferences lists the pages and headings that the last release's programs, alerts and
 // manifests name. Their users still follow them, whatever the current files name.
 const releasedReferences = "internal/tidy/testdata/released-pages"
 
@@ -121,7 +98,7 @@ func checkReleasedReferences(repo *tree) (findings []string) {
 func TestCheckReleasedReferences(t *testing.T) {
 	check(checkReleasedReferences).run(t, []planted{
 		{
-			name: "a page forwards, one is gone, and one has lost a heading",
+			name: "a page exists, one is gone, and one has lost a heading",
 			tree: map[string]string{
 				releasedReferences:   "docs/operations.md\ndocs/b.md\ndocs/a.md#a\ndocs/a.md#c\n",
 				"docs/a.md":          "# A\n",
