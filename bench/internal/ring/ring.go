@@ -44,7 +44,7 @@ func works(env report.Env) []report.Work {
 	if !env.Quick {
 		ws = append(ws, b.owner(10_000, 6, 1.6), b.top(10_000, 3), b.batch(10_000, 2.8), b.maglev(10_000))
 	}
-	return append(ws, b.schemes()...)
+	return slices.Concat(ws, b.schemes(), b.operations())
 }
 
 // bench holds the state shared by the benchmarks.

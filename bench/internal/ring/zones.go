@@ -45,15 +45,20 @@ func (b *bench) zones(n, replicas int, times float64) report.Work {
 
 // zoned returns a ring of n nodes that are spread evenly over the zones.
 func zoned(n int) (*hashring.Snapshot, error) {
-	var nodes []hashring.Node
-	for i, id := range keys.Nodes(n) {
-		nodes = append(nodes, hashring.Node{ID: id, Zone: fmt.Sprintf("eu-west-1%c", 'a'+i%zoneCount)})
-	}
-	r, err := hashring.New(hashring.Options{Points: points}, nodes...)
+	r, err := hashring.New(hashring.Options{Points: points}, zonedNodes(n)...)
 	if err != nil {
 		return nil, err
 	}
 	return r.Snapshot(), nil
+}
+
+// zonedNodes returns the nodes of [zoned].
+func zonedNodes(n int) []hashring.Node {
+	var nodes []hashring.Node
+	for i, id := range keys.Nodes(n) {
+		nodes = append(nodes, hashring.Node{ID: id, Zone: fmt.Sprintf("eu-west-1%c", 'a'+i%zoneCount)})
+	}
+	return nodes
 }
 
 // An appendOwners is a lookup of the replicas of a key.
