@@ -152,6 +152,7 @@ func checkOut(t *testing.T, program string) string {
 	must(t, err)
 	tree := t.TempDir()
 	runIn(t, root, "bash", "scripts/unpack.sh", strings.TrimSpace(string(release)), tree)
+	must(t, os.RemoveAll(filepath.Join(tree, program)))
 	must(t, os.CopyFS(filepath.Join(tree, program), os.DirFS(filepath.Join(root, program))))
 	return tree
 }
