@@ -21,6 +21,7 @@ stale() {
 		esac
 		if [ -n "$dir" ]; then
 			code=("$dir")
+			for dir in $(git ls-files "$dir/*/go.mod"); do code+=(":!${dir%go.mod}"); done
 		else
 			code=('*.go' go.mod)
 			# Packages may embed any file below their directories.

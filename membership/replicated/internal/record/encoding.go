@@ -1,0 +1,85 @@
+package record
+
+import (
+	"encoding/binary"
+	"errors"
+)
+
+var errInvalid = errors.New("invalid record")
+
+// usualHeaderLen is enough for a cell without its value, unless its numbers are very large.
+const usualHeaderLen = 24
+
+// Encode returns the canonical encoding of r, which is nil for the empty record.
+func (r Record) Encode() []byte {
+	if len(r) == 0 {
+		return nil
+	}
+	_, size := r.Size()
+	data := make([]byte, 0, size+len(r)*usualHeaderLen)
+	for _, c := range r {
+		data = appendCell(data, c)
+	}
+	return data
+}
+
+// AppendDots appends the encoding of a record that has only the dots of the values of r.
+func (r Record) AppendDots(data []byte) []byte {
+	for _, c := range r {
+		if c.Value != nil {
+			data = appendCell(data, Cell{Dot: c.Dot})
+		}
+	}
+	return data
+}
+
+func appendCell(data []byte, c Cell) []byte {
+	size := uint64(0)
+	if c.Value != nil {
+		size = uint64(len(c.Value)) + 1
+	}
+	data = binary.BigEndian.AppendUint64(data, c.Actor.Nonce)
+	for _, n := range [...]uint64{c.Actor.Slot, c.Actor.Lane, c.Count, c.Stamp, size} {
+		data = binary.AppendUvarint(data, n)
+	}
+	return append(data, c.Value...)
+}
+
+// parse appends the cells of an encoded record to the empty record r. It accepts only the canonical encoding.
+func parse(r Record, data []byte) (Record, error) {
+	for len(data) > 0 {
+		c, rest, ok := parseCell(data)
+		if !ok || len(r) > 0 && r[len(r)-1].Actor.compare(c.Actor) >= 0 {
+			return nil, errInvalid
+		}
+		r, data = append(r, c), rest
+	}
+	return r, nil
+}
+
+func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
+	if len(data) < 8 {
+		return c, nil, false
+	}
+	c.Actor.Nonce, data = binary.BigEndian.Uint64(data), data[8:]
+
+	var size uint64
+	for _, field := range [...]*uint64{&c.Actor.Slot, &c.Actor.Lane, &c.Count, &c.Stamp, &size} {
+		value, n := binary.Uvarint(data)
+		padded := n > 1 && data[n-1] == 0
+		if n <= 0 || padded {
+			return c, nil, false
+		}
+		*field, data = value, data[n:]
+	}
+
+	if size == 0 {
+		return c, data, true
+	}
+	size--
+	if size > uint64(len(data)) {
+		return c, nil, false
+	}
+	c.Value = data[:size:size] // so that a caller's append cannot reach the next cell
+	return c, data[size:], true
+}

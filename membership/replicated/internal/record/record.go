@@ -1,0 +1,140 @@
+// Package record implements the state of one key in a replicated store: a dotted version vector with
+// at most one value for each actor. docs/internals/replicated.md specifies its encoding.
+package record
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Record holds the last write of each actor, sorted by actor. The empty Record is that of an absent key.
+type Record []Cell
+
+// A Cell is the last write of an actor. It supersedes the actor's earlier writes.
+type Cell struct {
+	Dot
+	// Stamp is the last view in which a write changed the cell.
+	Stamp uint64
+	// Value is nil once it was replaced or deleted, which makes the cell a tombstone.
+	Value []byte
+}
+
+// A Dot identifies one write.
+type Dot struct {
+	Actor Actor
+	Count uint64
+}
+
+// An Actor writes one value of a key at a time. See [Pool.Reserve] and [Record.Put] for its parts.
+type Actor struct{ Nonce, Slot, Lane uint64 }
+
+func (a Actor) compare(b Actor) int {
+	return cmp.Or(cmp.Compare(a.Nonce, b.Nonce), cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Lane, b.Lane))
+}
+
+// Merge merges an encoded record into r, which then shares its values with data. After an error, r is unchanged.
+func (r *Record) Merge(data []byte) error {
+	if len(*r) == 0 {
+		parsed, err := parse(*r, data)
+		*r = parsed
+		return err
+	}
+	var few [4]Cell
+	other, err := parse(few[:0], data)
+	for _, c := range other {
+		r.add(c)
+	}
+	return err
+}
+
+// add merges a cell into r. The higher count wins, and then the tombstone.
+func (r *Record) add(c Cell) {
+	i, found := r.find(c.Actor)
+	if !found {
+		*r = slices.Insert(*r, i, c)
+		return
+	}
+	own := &(*r)[i]
+	own.Stamp = max(own.Stamp, c.Stamp)
+	if c.Count > own.Count || c.Count == own.Count && c.Value == nil {
+		own.Count, own.Value = c.Count, c.Value
+	}
+}
+
+func (r Record) find(a Actor) (int, bool) {
+	return slices.BinarySearchFunc(r, a, func(c Cell, a Actor) int { return c.Actor.compare(a) })
+}
+
+// Covers reports whether r has the write d, or a later one of its actor.
+func (r Record) Covers(d Dot) bool {
+	i, found := r.find(d.Actor)
+	return found && d.Count <= r[i].Count
+}
+
+// Remove turns the values whose dots satisfy replaced into tombstones of the given view.
+func (r Record) Remove(replaced func(Dot) bool, view uint64) {
+	for i, c := range r {
+		if c.Value != nil && replaced(c.Dot) {
+			r[i].Value, r[i].Stamp = nil, view
+		}
+	}
+}
+
+// Put adds a value, which must not be nil, in the given view. A dot supersedes the earlier values of its
+// actor, so Put uses the first lane that holds no value.
+func (r *Record) Put(d Dot, value []byte, view uint64) Cell {
+	for r.hasValueOf(d.Actor) {
+		d.Actor.Lane++
+	}
+	c := Cell{Dot: d, Stamp: view, Value: value}
+	r.add(c)
+	return c
+}
+
+func (r Record) hasValueOf(a Actor) bool {
+	i, found := r.find(a)
+	return found && r[i].Value != nil
+}
+
+// Reclaim drops the tombstones whose stamps are below horizon.
+func (r *Record) Reclaim(horizon uint64) {
+	*r = slices.DeleteFunc(*r, func(c Cell) bool { return c.Value == nil && c.Stamp < horizon })
+}
+
+// Reclaimed is like [Record.Reclaim] for an encoded record. It returns data itself if it drops nothing.
+// It also reports whether the record has a value.
+func Reclaimed(data []byte, horizon uint64) (result []byte, live bool, err error) {
+	var few [4]Cell
+	r, err := parse(few[:0], data)
+	if err != nil {
+		return nil, false, err
+	}
+	cells := len(r)
+	r.Reclaim(horizon)
+	if len(r) < cells {
+		data = r.Encode()
+	}
+	values, _ := r.Size()
+	return data, values > 0, nil
+}
+
+// Values returns the values of r, without copying them.
+func (r Record) Values() (values [][]byte) {
+	for _, c := range r {
+		if c.Value != nil {
+			values = append(values, c.Value)
+		}
+	}
+	return values
+}
+
+// Size returns the number of values in r, and their total length.
+func (r Record) Size() (values, bytes int) {
+	for _, c := range r {
+		if c.Value != nil {
+			values++
+			bytes += len(c.Value)
+		}
+	}
+	return values, bytes
+}
