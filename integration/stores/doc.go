@@ -9,7 +9,7 @@
 //
 // The second command needs Linux, PgBouncer and PostgreSQL's programs, on the PATH
 // or where Debian installs them. It starts its own servers on loopback, in
-// temporary directories. It also builds an earlier release from the git history,
+// temporary directories. It also builds the last release from the git history,
 // to test hosts as processes. The last two start their servers in the same way, from
 // the programs that the steps mysql and vitess of .ci/run install.
 package stores

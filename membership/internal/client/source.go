@@ -34,7 +34,7 @@ func (s *source) rank() int {
 	return 2*s.memberStats.of(&s.entries.whole, &s.recs.whole).live + min(len(s.ring.RingIDs), 1)
 }
 
-// ping asks for the member's digest. Its own is empty, so that a member of an older release
+// ping asks for the member's digest. Its own is empty, so that the member
 // keeps treating the client as a standalone node.
 func (s *source) ping(out *effect.Output) {
 	out.Send(s.id, &message.Probe{Body: &liveness.Ping{Seq: 1}})

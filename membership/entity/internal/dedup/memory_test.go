@@ -15,7 +15,7 @@ func TestCallWhoseReceiptIsGoneIsRefused(t *testing.T) {
 	call := protocol.Invocation{Client: 1, Seq: 1, Began: now.UnixMicro()}
 	tests := map[string]func(*Meta){
 		"dropped to fit a batch":   (*Meta).DropReceipts,
-		"lost on an older host":    func(m *Meta) { *m = Lost(now) },
+		"lost":                     func(m *Meta) { *m = Lost(now) },
 		"invalid":                  func(m *Meta) { *m = Unpack("\xff", now) },
 		"freed with its tombstone": func(m *Meta) { *m = Meta{}; m.Begin(now.Add(TombstoneTTL)) },
 	}

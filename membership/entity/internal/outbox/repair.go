@@ -20,7 +20,7 @@ func (o *InStore) listedKinds(reader bool) []string {
 }
 
 // lists reports whether this host may change a row for an operator. That includes the rows of kinds without
-// a host, because scripts for earlier releases address those through the sender's kind.
+// a host, because a script may address those through the sender's kind.
 func (o *InStore) lists(ctx context.Context, id string, reader bool) (bool, error) {
 	// The set is revised only every few seconds.
 	kinds := slices.DeleteFunc(o.unhosted.list(), func(kind string) bool { return o.checkHost(kind) == nil })

@@ -18,8 +18,8 @@ var (
 	ErrReleased = errors.New("the host has released the row")
 )
 
-// Refusal returns the reply for one of those reasons. It has the code of [ErrShed], so that a caller of an
-// earlier release keeps the message, and tries again later. Its text is part of the protocol.
+// Refusal returns the reply for one of those reasons. It has the code of [ErrShed], so that the caller
+// keeps the message, and tries again later. Its text is part of the protocol.
 func Refusal(reason error) error {
 	return &genserver.Error{Code: CodeOf(ErrShed), Text: reason.Error()}
 }

@@ -27,8 +27,8 @@ const noTurnMark = "$turn"
 // ErrNoTurn is the error that a sender makes of [NoTurn].
 var ErrNoTurn = errors.New("the kind is at its MaxDeliveries or MaxRate")
 
-// NoTurn returns the refusal of a delivery that needs a turn. It has the code of [ErrShed], so that a
-// sender of an earlier release repeats the delivery without counting an attempt.
+// NoTurn returns the refusal of a delivery that needs a turn. It has the code of [ErrShed], so that the
+// sender repeats the delivery without counting an attempt.
 func NoTurn() error {
 	return &genserver.Error{Code: CodeOf(ErrShed), Text: ErrNoTurn.Error(), Data: []byte(noTurnMark)}
 }

@@ -4,8 +4,8 @@ import "time"
 
 // This file alone knows the marks by which a queue without the status columns holds a status. A mark is the
 // microseconds past the second of a row's Due; see entity.QueueChange. Any other change of Due erases it, as
-// when an operator retries the row. Hosts write marks in a queue with those columns too, because hosts of
-// earlier releases may share the queue.
+// when an operator retries the row. Hosts write marks in a queue with those columns too, because hosts
+// behind a wrapper may share the queue.
 
 // The marks are part of the stored format.
 const (
@@ -27,7 +27,7 @@ const MaxCrashes = 4
 const (
 	year = 365 * 24 * time.Hour
 
-	// ParkDelay is the delay that parks a row. It needs nothing of a store or of an older host: no host
+	// ParkDelay is the delay that parks a row. It needs nothing of a store: no host
 	// takes the row, a copy keeps it, and an operator's retry makes it due like any other.
 	ParkDelay = 250 * year
 
@@ -65,7 +65,7 @@ func Encode(c Change) Change {
 // Decode returns r with its effective status and crashes. Those are the stored ones, unless a writer
 // that does not know their columns has changed the row.
 //
-// Suppose that this host has parked a row, and a host of an earlier release retries it. That changes Due,
+// Suppose that this host has parked a row, and a host that uses only Due retries it. That changes Due,
 // but the status column still says "parked". The status is therefore stored with the Due to which it
 // applies. If the two differ, the mark and the attempts decide.
 func Decode(r Row) Row {
