@@ -35,7 +35,7 @@ func (m model) merge(o model) {
 	}
 }
 
-// entriesOf reads a clock without Clock.All, which would mark its storage as shared.
+// entriesOf reads the entries of a clock one by one.
 func entriesOf(c *vectorclock.Clock) model {
 	m := make(model)
 	for actor := range c.Actors() {
