@@ -96,6 +96,15 @@ func (r Record) hasValueOf(a Actor) bool {
 	return found && r[i].Value != nil
 }
 
+// Restamp moves the changes of the view from to the view to.
+func (r Record) Restamp(from, to uint64) {
+	for i, c := range r {
+		if c.Stamp == from {
+			r[i].Stamp = to
+		}
+	}
+}
+
 // Reclaim drops the tombstones whose stamps are below horizon.
 func (r *Record) Reclaim(horizon uint64) {
 	*r = slices.DeleteFunc(*r, func(c Cell) bool { return c.Value == nil && c.Stamp < horizon })
