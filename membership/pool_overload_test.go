@@ -126,6 +126,33 @@ func TestPoolHealthNamesOverloadedServers(t *testing.T) {
 	}
 }
 
+// The queue settles at the time after which most callers cancel, so no call is shed or times out.
+func TestPoolHealthNamesAServerWhoseCallersCancelEarly(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		node := clustertest.New(t, 1, func(c *membership.Cluster) (*genserver.Server, error) {
+			return genserver.Start(c.Kernel(), "slow", serveSlowly("plain", false))
+		}).Node("n1")
+
+		for i := range 40 * 40 {
+			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+			giveUp := 3 * time.Second
+			if i%4 == 0 {
+				giveUp = 5 * time.Second
+			}
+			time.AfterFunc(giveUp, cancel)
+			go genserver.Call[bool](ctx, node.Kernel(), "slow", "work", 0)
+			<-time.After(time.Second / 40)
+		}
+
+		if h := node.PoolHealth(); !slices.Equal(h.Overloaded, []string{"slow"}) {
+			t.Errorf("half of the calls fail, and the health is %+v", h)
+		}
+		if stats, _ := genserver.StatsOf(node.Kernel(), "slow"); stats.Shed > 0 {
+			t.Errorf("%d calls were shed, although none has timed out", stats.Shed)
+		}
+	})
+}
+
 // A healthyLoad is a server, and a client that runs until its context ends.
 type healthyLoad struct {
 	handle func(context.Context, genserver.From, time.Duration) (bool, error)
@@ -142,6 +169,12 @@ func waitInAsync(ctx context.Context, from genserver.From, d time.Duration) (boo
 			return false, ctx.Err()
 		}
 	})
+}
+
+// waitInHandler handles a request in the given time.
+func waitInHandler(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
+	<-time.After(d)
+	return true, nil
 }
 
 var healthyLoads = map[string]healthyLoad{
@@ -165,11 +198,31 @@ var healthyLoads = map[string]healthyLoad{
 		}
 	}},
 
+	"hedged calls in bursts": {waitInHandler, func(ctx context.Context, k *transport.Kernel, dice *rand.Rand) {
+		for ctx.Err() == nil {
+			for range 40 {
+				call, cancel := context.WithCancel(ctx)
+				time.AfterFunc(2500*time.Millisecond+time.Duration(dice.Int64N(int64(1500*time.Millisecond))), cancel)
+				go genserver.Call[bool](call, k, "s", "work", 100*time.Millisecond)
+			}
+			<-time.After(5500 * time.Millisecond)
+		}
+	}},
+
+	"the first reply of MultiCall": {waitInHandler, func(ctx context.Context, k *transport.Kernel, _ *rand.Rand) {
+		for range 8 {
+			go func() {
+				for ctx.Err() == nil {
+					for range genserver.MultiCall[bool](ctx, k, []string{"s", "s", "s"}, "work", 100*time.Millisecond) {
+						break
+					}
+				}
+			}()
+		}
+	}},
+
 	"callers that find their answer elsewhere": {
-		func(_ context.Context, _ genserver.From, d time.Duration) (bool, error) {
-			<-time.After(d)
-			return true, nil
-		},
+		waitInHandler,
 		func(ctx context.Context, k *transport.Kernel, dice *rand.Rand) {
 			for ctx.Err() == nil {
 				call, cancel := context.WithCancel(ctx)

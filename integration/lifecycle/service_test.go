@@ -55,6 +55,7 @@ var requestPrograms = []program{
 	{"acast>node", jobs(10, asyncCast("front", 3*sec), call("store", 101*ms).at("a"))},
 	{"acall>node", jobs(10, asyncCall("front", 3*sec), call("store", 101*ms).at("a"))},
 	{"pipeline", jobs(20, cast("front", 101*ms), cast("store", 53*ms), cast("other", 151*ms))},
+	{"pipeline-of-calls", jobs(20, cast("other", 101*ms), call("store", 53*ms), cast("front", 151*ms))},
 	{"chain", jobs(1, cast("front", 101*ms).times(30)...)},
 	{"entity>cast", all(findKey, jobs(1, call("entity", 211*ms).fan(10), cast("front", 307*ms)))},
 	{"remote-casts-8s", jobs(80, cast("front", 101*ms).at("b"))},
@@ -69,6 +70,7 @@ var requestPrograms = []program{
 
 var backgroundPrograms = []program{
 	{"timer", ticker(203*ms, cast("front", 0), asyncCast("store", 307*ms))},
+	{"timer's-write", tick(asyncCast("front", 3*sec))},
 	{"timer>pipeline", tick(cast("front", sec).fan(20), cast("store", 101*ms), cast("other", 53*ms))},
 	{"timer>old-chain", all(tick(cast("front", 503*ms).times(28)...), age(11*sec))},
 	{"timer>old-acast", all(tick(cast("front", 0).fan(5), asyncCast("store", 14*sec)), age(11*sec))},
@@ -87,6 +89,7 @@ var streamPrograms = []program{
 	{"acast-3s+hung+senders", all(
 		jobs(10, asyncCast("store", 3*sec)), uncounted(once(cast("front", forever))), stream(local, 199*ms, cast("front", 101*ms)),
 	)},
+	{"timer>acast-2x", all(timerStream("front", 101*ms, 2, asyncCast("store", 307*ms), cast("other", 103*ms)), age(2*sec))},
 	{"senders-HTTP", stream(local, 199*ms, call("HTTP", 0), cast("front", 101*ms))},
 	{"subscription+local-2x", all(subscription, stream(local, 51*ms, cast("front", 103*ms)))},
 	{"subscription+traced-2x", all(subscription, stream(traced, 51*ms, cast("front", 103*ms)))},

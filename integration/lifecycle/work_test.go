@@ -149,6 +149,23 @@ func ticker(interval time.Duration, steps ...step) work {
 	}
 }
 
+// timerStream is a local stream whose jobs the handler of a timer sends, n at each interval, for 30 s.
+func timerStream(server string, interval time.Duration, n int, steps ...step) work {
+	return func(w *world) {
+		s := w.b.server(server)
+		began := time.Now()
+		genserver.Handle(s, "poll", func(ctx context.Context, _ genserver.From, _ bool) (bool, error) {
+			for i := 0; i < n && time.Since(began) < 30*sec; i++ {
+				if w.send(ctx, w.b, job{Steps: steps, Tally: ofStream}) == nil {
+					w.accepted[ofStream].Add(1)
+				}
+			}
+			return true, nil
+		})
+		s.Every(skewed(interval), "poll", true)
+	}
+}
+
 // age lets the work before it run for d.
 func age(d time.Duration) work { return func(*world) { elapse(d) } }
 

@@ -119,7 +119,7 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 		{"endless", false, time.Hour, 0, false, 10 * time.Second},
 		{"endless and old", false, time.Hour, time.Minute, false, 0},
 		{"queued and within a call timeout", false, 4900 * time.Millisecond, -time.Second, true, 5900 * time.Millisecond},
-		{"queued and longer than a call timeout", false, 5100 * time.Millisecond, -time.Second, false, 6 * time.Second},
+		{"queued and longer than a call timeout", false, 5100 * time.Millisecond, -time.Second, true, 6100 * time.Millisecond},
 		{"in a pool", true, 9 * time.Second, 0, true, 9 * time.Second},
 		{"queued in a pool", true, 8 * time.Second, -time.Second, true, 9 * time.Second},
 		{"old in a pool", true, 69 * time.Second, time.Minute, true, 9 * time.Second},
@@ -156,8 +156,8 @@ func TestRunWaitsForAsyncCastsWithinStopTimeout(t *testing.T) {
 	}
 }
 
-// Casts arrive twice as fast as the server handles them. If it kept accepting them during the stop, its
-// backlog would outgrow StopTimeout.
+// Casts arrive twice as fast as the server handles them. If it kept accepting them throughout the stop, its
+// backlog would outgrow the stop's time.
 func TestBusyServerStopsOnceItsBacklogIsDone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var handled atomic.Int32
@@ -179,8 +179,8 @@ func TestBusyServerStopsOnceItsBacklogIsDone(t *testing.T) {
 
 		began := time.Now()
 		a.signal()
-		if err, took := a.wait(), time.Since(began); err != nil || took > 6200*time.Millisecond {
-			w.Errorf("Run = %v after %v, want nil after 6.1s", err, took)
+		if err, took := a.wait(), time.Since(began); err != nil || took > 12300*time.Millisecond {
+			w.Errorf("Run = %v after %v, want nil after 12.2s", err, took)
 		}
 		producer.Wait()
 		if handled.Load() != accepted {

@@ -46,7 +46,7 @@ func TestOnStopRunsAfterWorkThatDoesNotFit(t *testing.T) {
 		wantErr error
 		within  time.Duration
 	}{
-		{"block", 100 * time.Millisecond, 300, context.DeadlineExceeded, 14 * time.Second},
+		{"block", 100 * time.Millisecond, 300, context.DeadlineExceeded, 24 * time.Second},
 		{"work", time.Hour, 1, nil, 22 * time.Second},
 	} {
 		for depth := range 4 {

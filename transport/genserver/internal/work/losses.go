@@ -14,15 +14,18 @@ type Calls struct {
 	Refused uint64
 
 	// Late counts the calls whose time has run out, in the mailbox or afterward.
-	// A call that its caller has canceled early is not lost.
 	Late uint64
+
+	// Canceled counts the other calls that took over half of their time to reach the head of the mailbox, and that
+	// their callers canceled.
+	Canceled uint64
 }
 
 // Lost returns a number that grows whenever a call is lost.
-func (c Calls) Lost() uint64 { return c.Refused + c.Late }
+func (c Calls) Lost() uint64 { return c.Refused + c.Late + c.Canceled }
 
 func (c Calls) minus(d Calls) Calls {
-	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late}
+	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late, c.Canceled - d.Canceled}
 }
 
 // A Crowd says how much work competes for a server.
@@ -114,10 +117,14 @@ func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 	}
 
 	calls := c.minus(l.base)
+	standing := queued && now.Sub(l.queuedSince) >= standingTime
+	if !standing || calls.Canceled*lossShare < calls.Taken {
+		calls.Canceled = 0 // hedged callers also cancel the calls of a burst, and a few in a long queue
+	}
 	if calls.Lost() == 0 {
 		return
 	}
-	standing := queued && now.Sub(l.queuedSince) >= standingTime
+
 	ended := period{length: now.Sub(l.began)}
 	isLone := ended.length >= sparsePeriod && 2*l.crowded < l.samples
 	ended.fails = calls.fails(standing) && !isLone
@@ -162,6 +169,8 @@ func (l *Losses) IsCalm(now time.Time) bool {
 	calm, calls := now.Sub(l.began), l.last.Taken-l.base.Taken
 	switch {
 	case l.IsOverloaded(now):
+		return false
+	case !l.queuedSince.IsZero() && l.last.Canceled > l.base.Canceled: // those count once the queue has stood
 		return false
 	case calm >= holdMin && calls > periodCount*queuedLossShare:
 		return true

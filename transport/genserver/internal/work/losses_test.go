@@ -33,6 +33,9 @@ func TestLosses(t *testing.T) {
 		{"slight shedding", []phase{{60, 1, calls{Taken: 100, Refused: 1, Late: 1}, queued}}, 4, 61, 0},
 		{"slighter shedding", []phase{{60, 1, calls{Taken: 100, Refused: 1}, queued}}, 0, 0, 0},
 		{"a few timeouts behind a queue", []phase{{60, 1, calls{Taken: 100, Late: 2}, queued}}, 23, 61, 0},
+		{"many cancellations behind a queue", []phase{{60, 1, calls{Taken: 100, Canceled: 10}, queued}}, 23, 61, 0},
+		{"fewer of them", []phase{{60, 1, calls{Taken: 100, Canceled: 9}, queued}, healthy}, 0, 0, 61},
+		{"cancellations in a burst", []phase{{10, 1, calls{Taken: 100, Canceled: 50}, queued}, healthy}, 0, 0, 15},
 		{"one poll at a time", []phase{{300, 30, calls{Taken: 1, Late: 1}, alone}}, 0, 0, 0},
 		{"slow Async functions", []phase{{300, 30, calls{Taken: 2, Late: 1}, concurrent}}, 120, 301, 0},
 		{"a slow handler", []phase{{300, 30, calls{Taken: 2, Late: 1}, queued}, {400, 1, calls{}, alone}}, 120, 420, 600},
@@ -48,7 +51,7 @@ func TestLosses(t *testing.T) {
 			for i := 1; i <= p.length; i++ {
 				now++
 				if c := p.calls; i%p.interval == 0 {
-					total = calls{Taken: total.Taken + c.Taken, Refused: total.Refused + c.Refused, Late: total.Late + c.Late}
+					total = calls{Taken: total.Taken + c.Taken, Refused: total.Refused + c.Refused, Late: total.Late + c.Late, Canceled: total.Canceled + c.Canceled}
 				}
 				losses.Observe(at(now), total, p.crowd)
 
