@@ -2,7 +2,10 @@ package transport_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
+	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -116,4 +119,40 @@ func TestRefusalNamesForwarders(t *testing.T) {
 	if !errors.Is(err, transport.ErrRefused) || !strings.Contains(err.Error(), "forwarder") {
 		t.Errorf("Connect returned %v, want an ErrRefused that mentions a forwarder", err)
 	}
+}
+
+// A program that is built with GOFIPS140 runs in that mode, in which crypto/tls offers other curves.
+func TestNodeWithKeysConnectsInFIPSMode(t *testing.T) {
+	const peerVariable = "TEST_ORDINARY_PEER"
+	ordinaryPeer := os.Getenv(peerVariable)
+	k := startWithKeys(t, fmt.Sprint("first-", os.Getpid()))
+	if ordinaryPeer == "" {
+		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		child.Env = append(os.Environ(), "GODEBUG=fips140=on", peerVariable+"="+k.Addr())
+		if out, err := child.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+
+	for _, addr := range []string{ordinaryPeer, startWithKeys(t, "second").Addr()} {
+		if _, err := k.Connect(t.Context(), addr); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// startWithKeys starts a node on loopback that accepts every key.
+func startWithKeys(t *testing.T, id string) *transport.Kernel {
+	_, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := &transport.Keys{Private: private, Verify: func(context.Context, ed25519.PublicKey) error { return nil }}
+	k, err := transport.Start(t.Context(), transport.Config{ID: id, Addr: "127.0.0.1:0", Keys: keys, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(k.Abort)
+	return k
 }

@@ -59,6 +59,9 @@ func TestOnlyUndeclaredSeparationIsReported(t *testing.T) {
 		undeclared := f.startWith("x").Node()
 		f.pass(time.Minute)
 		f.wantAdvice("cannot be reached")
+		if got := f.warnings(); !strings.Contains(got, " err=") {
+			f.Errorf("no warning has the error of a dial:\n%s", got)
+		}
 		if got, want := ordinary.Node().State().UnreachableReplicas, undeclared.ID()+"@"+undeclared.Addr(); got != want {
 			f.Errorf("the unreachable replicas are %q, want %q", got, want)
 		}
