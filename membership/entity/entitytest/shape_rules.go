@@ -185,8 +185,8 @@ func unknownFieldFaults(subject string, old, next shape, oldDrops bool) (faults 
 		case oldDrops:
 			faults = append(faults, fault{
 				change: added,
-				effect: "In a rollout or a rollback, old hosts erase it, because the kind has neither Handlers nor Upgrade.",
-				remedy: "First deploy a release in which its struct embeds entity.UnknownFields.",
+				effect: "In a rollout or a rollback, old hosts erase it, because their release drops unknown fields.",
+				remedy: "First deploy a release without the field, whose hosts refuse it instead.",
 			})
 		case strings.HasSuffix(next[c.path], neverZero):
 			faults = append(faults, fault{

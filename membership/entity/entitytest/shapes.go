@@ -71,10 +71,12 @@ type release map[string]kindShapes
 
 // kindShapes holds the shapes of one kind.
 type kindShapes struct {
-	State        shape                    `json:"state"`
-	DropsUnknown bool                     `json:"drops_unknown_fields,omitempty"`
-	Upgrades     []shape                  `json:"upgrades,omitempty"` // the types that Kind.Upgrade converts
-	Handlers     map[string]handlerShapes `json:"handlers"`           // by "method NAME" or "view NAME"
+	State    shape                    `json:"state"`
+	Upgrades []shape                  `json:"upgrades,omitempty"` // the types that Kind.Upgrade converts
+	Handlers map[string]handlerShapes `json:"handlers"`           // by "method NAME" or "view NAME"
+
+	// DropsUnknown is set only in a file from a release whose hosts dropped the unknown fields of this kind's states.
+	DropsUnknown bool `json:"drops_unknown_fields,omitempty"`
 
 	// The files of releases before store format 2 lack these fields.
 	Optional []string `json:"optional_fields,omitempty"` // the paths that State or one of Upgrades can omit
@@ -110,7 +112,7 @@ func shapesOf(kinds []Kind) (release, error) {
 		if _, repeated := r[types.Kind]; repeated {
 			return nil, fmt.Errorf("two kinds have the name %q", types.Kind)
 		}
-		k := kindShapes{State: shapeOf(types.State), DropsUnknown: types.DropsUnknown, Handlers: make(map[string]handlerShapes)}
+		k := kindShapes{State: shapeOf(types.State), Handlers: make(map[string]handlerShapes)}
 		k.Optional = wire.OptionalFields(types.State)
 		for _, t := range types.Upgrades {
 			k.Upgrades = append(k.Upgrades, shapeOf(t))

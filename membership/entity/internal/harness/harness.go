@@ -42,12 +42,11 @@ type Hooks struct {
 
 // Types lists the types that a kind encodes.
 type Types struct {
-	Kind         string
-	State        reflect.Type
-	DropsUnknown bool           // the kind drops the unknown fields of a state
-	Upgrades     []reflect.Type // those that Kind.Upgrade tries to decode
-	Handlers     []Signature
-	Alarms       []func(state any) time.Time // each takes a pointer to a State
+	Kind     string
+	State    reflect.Type
+	Upgrades []reflect.Type // those that Kind.Upgrade tries to decode
+	Handlers []Signature
+	Alarms   []func(state any) time.Time // each takes a pointer to a State
 }
 
 // A Signature describes a method or a view.
