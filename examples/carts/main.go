@@ -1,10 +1,11 @@
 // Command carts is a complete service: shopping carts as entities, behind an HTTP API, with
 // metrics, probes, a live page and a graceful shutdown. Run two instances:
 //
-//	go run ./examples/carts
+//	head -c 24 /dev/urandom | base64 >token
+//	CLUSTERLUCK_HTTP_TOKEN_FILE=token go run ./examples/carts
 //	CLUSTERLUCK_ID=b CLUSTERLUCK_PORT=7023 CLUSTERLUCK_HTTP=127.0.0.1:7081 CLUSTERLUCK_MEET=127.0.0.1:7022 go run ./examples/carts
 //
-// Then send requests to either, and open http://127.0.0.1:7080/cluster/ in a browser:
+// Then send requests to either, and open http://127.0.0.1:7080/cluster/ui?token=TOKEN with that token:
 //
 //	curl -X POST http://127.0.0.1:7080/carts/ada/tea
 //	curl http://127.0.0.1:7081/carts/ada

@@ -6,21 +6,23 @@
 //	go run ./examples/service -id b -addr 127.0.0.1:7002 -http 127.0.0.1:8002 -join 127.0.0.1:7001
 //	go run ./examples/service -id c -addr 127.0.0.1:7003 -http 127.0.0.1:8003 -join 127.0.0.1:7001
 //
-// Then send a request to any of them, and open http://127.0.0.1:8001/cluster/ in a browser:
+// Then send a request to any of them, and open the address of the live page that a prints:
 //
 //	curl -X POST http://127.0.0.1:8002/visits/user:42
 //
 // Spans go to standard output as JSON, and the log to standard error.
 //
-// Beyond loopback, set SERVICE_COOKIE to the shared cluster secret and SERVICE_TOKEN to
-// the token for the page and the metrics. The route /visits has no access control.
+// Beyond loopback, set SERVICE_COOKIE to the shared cluster secret. SERVICE_TOKEN is the token
+// for the page and the metrics; by default it is random. The route /visits has no access control.
 package main
 
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -66,6 +68,10 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
 	config := service.Config{Node: node, HTTP: *httpAddr, Token: os.Getenv("SERVICE_TOKEN"), ShutdownDelay: cmp.Or(*drain, -1)}
+	if config.Token == "" {
+		config.Token = rand.Text()
+		fmt.Fprintf(os.Stderr, "open http://%s/cluster/ui?token=%s\n", *httpAddr, config.Token)
+	}
 	if err := run(ctx, config); err != nil {
 		slog.Error(err.Error())
 		os.Exit(1)

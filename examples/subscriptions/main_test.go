@@ -32,7 +32,8 @@ func TestRun(t *testing.T) {
 	s.await("/?status=%00", "400 invalid status")
 	s.await("/?status=active", "Actions &lt;A&gt; a@example.com active 1 $12 $0")
 	s.await("/?status=overdue", "Actions B b@example.com overdue 1 $0 $12")
-	s.await("/cluster/api/v1/state", "200 {")
+	s.await("/cluster/readyz", "200 ready")
+	s.await("/cluster/api/v1/state", "401 ")
 
 	// The message of this sign-up would reset the subscription, if it survived the rollback.
 	s.post("/sign-up?email=a@example.com&name=A&card=expired", "409 ")

@@ -86,7 +86,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// The program's server may listen on any address, even if that of Config.HTTP is on loopback.
 	if a.service.Token == "" && a.service.web.private(r.URL.Path) {
-		http.Error(w, "the live page and the metrics are closed, because service.Config.Token is not set", http.StatusUnauthorized)
+		refuseClosed(w)
 		return
 	}
 	a.service.web.ServeHTTP(w, r)
