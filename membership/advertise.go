@@ -44,7 +44,7 @@ func (c *Cluster) checkAddrs(ctx context.Context) {
 // watchLoopback starts the check for a member that listens on loopback by mistake. The kernel must be
 // listening. Selected reports whether a subnet has selected the advertised address.
 func (c *Cluster) watchLoopback(selected bool) {
-	if c.cfg.Logger == nil || c.cfg.Client || c.cfg.Network != nil {
+	if c.cfg.Client || c.cfg.Network != nil {
 		return
 	}
 	listens := c.cfg.Addr

@@ -79,7 +79,7 @@ func (c *Cluster) handshake() []byte {
 // route keys by its ring of one, and does not expect to join a cluster.
 func (g *gossip) offerStandalone() {
 	if v := g.view.Load(); v.alone {
-		g.node.OfferStandalone(!g.cfg.Client && !g.joining(v, 1) && g.checkRouting() == nil)
+		g.node.OfferStandalone(!g.cfg.Client && !g.joining(v, 1) && g.checkStanding() == nil)
 	}
 }
 

@@ -44,7 +44,7 @@ func (c Config) localAddr(addr, port string, preferred netip.Addr) (string, erro
 			return "", err
 		}
 		ip = best[0]
-		if len(best) > 1 && c.Logger != nil {
+		if len(best) > 1 {
 			c.Logger.Warn("several addresses of this machine fit the subnet; narrow it if the lowest is the wrong one",
 				"node", c.ID, "subnet", subnet.Prefix.String(), "addr", ip.String(), "candidates", best)
 		}

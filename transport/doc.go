@@ -5,7 +5,6 @@
 //	k, err := transport.Start(ctx, transport.Config{
 //		ID: "ams-1", Addr: "10.0.0.7:7022",
 //		Cookie: cookie, // from NewCookie, and the same on all nodes
-//		Logger: slog.Default(),
 //	})
 //	defer k.Close()
 //	err = k.Know("fra-1", "10.0.0.8:7022")

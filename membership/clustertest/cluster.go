@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/nodelog"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -44,6 +46,8 @@ type Config struct {
 	// node's disk. Clear Dir to run the node without persistent state. If you set it to
 	// a path outside the temporary directory, you must manage that path yourself: a
 	// killed node may still write to it, and calling [Cluster.Wipe] fails the test.
+	//
+	// The Logger that it receives writes only errors, such as panics, to [slog.Default].
 	Node func(*membership.Config)
 }
 
@@ -231,6 +235,7 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	n.process = new(process) // first, because the test may end in Config.Node
 	config := membership.Config{ID: n.id, Addr: n.id + ":7022", Cookie: c.cookie, Network: c.network.Host(n.id), Dir: n.dir}
 	config.EncodeLocal = c.config.EncodeLocal
+	config.Logger = nodelog.Default(slog.LevelError) // the faults that a test injects cause warnings
 	if n.client {
 		config.Client, config.Addr, config.Discover = true, "", c.seeds
 	}

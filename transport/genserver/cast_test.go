@@ -200,3 +200,12 @@ func TestWaitingCastsOutliveTheirConnection(t *testing.T) {
 		}
 	})
 }
+
+func TestSendRefusesAStream(t *testing.T) {
+	bubble(t, func(w *world) {
+		for _, ref := range []string{"files", "files@b"} {
+			m := genserver.Message{Ref: ref, Event: "put", Stream: strings.NewReader("contents")}
+			want(w.t, genserver.Send(context.Background(), w.nodes["a"], m), transport.ErrBadRequest)
+		}
+	})
+}

@@ -61,6 +61,15 @@ func encoded(k Kernel, value any) ([]byte, error) {
 	return own, err
 }
 
+// encodeRequest converts the value of a local request to the form in which a remote one arrives.
+func encodeRequest(k Kernel, value any, oneWay bool) (*payload, error) {
+	b, err := appendValue(k, nil, value, oneWay)
+	if err != nil {
+		return nil, unencodableRequest(err)
+	}
+	return new(payload(b)), nil
+}
+
 // encodeAnswer converts the result of a local call to the form that a remote caller would receive. It
 // implements EncodeLocal for replies.
 func encodeAnswer(k Kernel, value any, err error) (any, error) {

@@ -11,7 +11,7 @@ import (
 // This file logs the failures that no caller receives. Each record names its server by [Label], so
 // that the servers of many keys share one limit on repeats.
 
-// failureLogger returns the logger of k, or one for panics only if k has none.
+// failureLogger returns the logger of k, or the default one if k has none.
 func failureLogger(k Kernel) *slog.Logger {
 	if k, ok := k.(interface{ FailureLogger() *slog.Logger }); ok {
 		return k.FailureLogger()

@@ -183,7 +183,7 @@ func TestSupervisorThatGivesUpNamesTheChildAndTheCause(t *testing.T) {
 	})
 }
 
-func TestOnlyPanicsReachTheDefaultLogger(t *testing.T) {
+func TestWarningsReachTheDefaultLogger(t *testing.T) {
 	bubble(t, func(w *world) {
 		j := new(journal)
 		defer slog.SetDefault(slog.Default())
@@ -195,8 +195,15 @@ func TestOnlyPanicsReachTheDefaultLogger(t *testing.T) {
 
 		unset := w.node("d", func(c *transport.Config) { c.Logger = nil })
 		failRestarts(&place{w, unset, unset})
-		j.want(w.t, 1)
 		j.want(w.t, 1, "out of range", "explode")
+		j.want(w.t, 0, "level=INFO")
+
+		if _, err := unset.Connect(context.Background(), w.nodes["b"].Addr()); err != nil {
+			w.t.Fatal(err)
+		}
+		want(w.t, genserver.Cast(context.Background(), unset, "mailer@b", "send", 0), nil)
+		elapse(time.Second)
+		j.want(w.t, 1, "level=WARN", "mailer")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"sync"
 	"testing"
 	"time"
@@ -82,6 +83,7 @@ func (s *suite) start(id string, change func(*transport.Config)) *node {
 	n := &node{s: s}
 	c := transport.Config{
 		ID: id, Addr: s.fabric.Addr(id), Cookie: cookie1, Network: s.fabric.Node(id), TLS: s.harness.TLS,
+		Logger: slog.New(slog.DiscardHandler),
 		OnEvent: func(e transport.Event) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -106,7 +106,7 @@ func (m *Machine) nextQueued() (Attempt, bool) {
 func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	wasOnlyNode := m.isOnlyNode(now)
 	m.release(a)
-	if m.reached && m.inFirstSearch(now) {
+	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
 	if o.Node != "" {

@@ -67,7 +67,7 @@ func (m *Machine) wantsSample(now time.Time) bool {
 
 	// A restarted member that finds only itself stops waiting for its saved members.
 	findsItself := !m.reached && slices.ContainsFunc(s.aliases, func(a *address) bool { return a.self })
-	return findsItself || m.inFirstSearch(now)
+	return findsItself || m.InFirstSearch(now)
 }
 
 // awaitsSamples reports whether a sample is in flight, or has yet to start.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/codec"
@@ -32,7 +33,7 @@ func startKernel(id, cookie string) (*transport.Kernel, error) {
 	return transport.Start(context.Background(), transport.Config{
 		ID: id, Addr: "127.0.0.1:0", Cookie: cookie,
 		PingEvery: 5 * time.Second, PingTimeout: 15 * time.Second, QuietIdle: true, IdleTimeout: 30 * time.Second,
-		BestEffort: []string{gossipServer},
+		BestEffort: []string{gossipServer}, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 

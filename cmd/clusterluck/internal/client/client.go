@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
@@ -72,6 +73,7 @@ func Start(ctx context.Context, c Config) (Tool, error) {
 	if c.Database != nil {
 		config = transport.Config{ID: config.ID, Role: role, Keys: c.Database.Guest.Keys(), Network: c.Network}
 	}
+	config.Logger = slog.New(slog.DiscardHandler) // the commands report their own failures
 	k, err := transport.Start(context.WithoutCancel(ctx), config)
 	return Tool{k, c.Database, role == transport.RoleObserver}, err
 }

@@ -7,6 +7,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -99,7 +100,7 @@ func (r *Run) start(ctx context.Context, s *stage.Stage) error {
 		*k.kernel, err = transport.Start(context.WithoutCancel(ctx), transport.Config{
 			ID: "chaos-" + k.name, Role: transport.RoleAdmin, Cookie: s.Cookie, Network: host,
 			CallTimeout: callMax, PingEvery: time.Second, PingTimeout: 3 * time.Second,
-			Backoff: transport.Backoff{Min: 50 * time.Millisecond, Max: time.Second},
+			Backoff: transport.Backoff{Min: 50 * time.Millisecond, Max: time.Second}, Logger: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			return err

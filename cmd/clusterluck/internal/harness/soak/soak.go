@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -79,7 +80,7 @@ func New(ctx context.Context, c Config, s *stage.Stage) (*Run, error) {
 	r := &Run{Config: c}
 	var err error
 	r.kernel, err = transport.Start(context.WithoutCancel(ctx), transport.Config{
-		ID: "soak", Role: transport.RoleAdmin, Cookie: s.Cookie, CallTimeout: callMax,
+		ID: "soak", Role: transport.RoleAdmin, Cookie: s.Cookie, CallTimeout: callMax, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return nil, err
