@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,6 +59,55 @@ func TestCountsEqualRepeatedRows(t *testing.T) {
 	}
 }
 
+// The rows of a table of totals have no order, so its figures must be those of mixed requests.
+func TestReplayMixesATableOfTotals(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var table, huge, byDay, runs, shortRuns strings.Builder
+	var requests []string
+	for i := range 300 {
+		n := 6000 / (i + 3)
+		fmt.Fprintf(&table, "k%d,0,%d\n", i, n)
+		fmt.Fprintf(&huge, "k%d,0,%d000\n", i, n)
+		fmt.Fprintf(&byDay, "k%[1]d,1,%[2]d\nk%[1]d,2,%[2]d\n", i, n/2)
+		fmt.Fprintf(&runs, "k%d,0,%d\n", i%150, n)
+		fmt.Fprintf(&shortRuns, "k%d,0,%d\n", i%150, 1+i%3)
+		requests = append(requests, slices.Repeat([]string{fmt.Sprintf("k%d,0,1\n", i)}, n)...)
+	}
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
+
+	replay := func(rows, flags string) (peak float64, stdout, stderr string) {
+		writeFiles(t, map[string]string{"nodes.txt": "a\nb\nc\nd\ne\nf\ng\nh\n", "trace.csv": "key,day,n\n" + rows})
+		stdout, stderr = expect(t, 0, "replay --topology nodes.txt --trace trace.csv --format csv:key --count-field n"+flags)
+		_, verdict, _ := strings.Cut(stdout, " had ")
+		if _, err := fmt.Sscan(verdict, &peak); err != nil {
+			t.Fatalf("%v in:\n%s", err, stdout)
+		}
+		return peak, stdout, stderr
+	}
+
+	for _, tt := range []struct{ name, rows, flags string }{
+		{"per key", table.String(), ""},
+		{"with a bound", table.String(), " --bounded 1.25 --in-flight 100"},
+		{"in pieces", huge.String(), ""},
+		{"per key and day", byDay.String(), " --time-field day:d"},
+	} {
+		want, _, _ := replay(strings.Join(requests, ""), tt.flags)
+		got, stdout, stderr := replay(tt.rows, tt.flags)
+
+		// A window has 2,800 requests, so the busiest node's share varies by about 4%.
+		if math.Abs(got/want-1) > 0.1 || !strings.Contains(stdout, "were mixed") || strings.Contains(stderr, "warning") {
+			t.Errorf("%s: the worst window has %.2f, want %.2f:\n%s%s", tt.name, got, want, stdout, stderr)
+		}
+	}
+
+	if _, stdout, stderr := replay(runs.String(), ""); strings.Contains(stdout, "mixed") || !strings.Contains(stderr, "is one burst") {
+		t.Errorf("long runs of repeated keys must keep their order, with a warning:\n%s%s", stdout, stderr)
+	}
+	if _, stdout, stderr := replay(shortRuns.String(), ""); strings.Contains(stdout, "mixed") || strings.Contains(stderr, "warning") {
+		t.Errorf("short runs must keep their order, without a warning:\n%s%s", stdout, stderr)
+	}
+}
+
 func withoutLines(text, word string) (kept string) {
 	for line := range strings.Lines(text) {
 		if !strings.Contains(line, word) {
@@ -69,7 +120,7 @@ func withoutLines(text, word string) (kept string) {
 // A billion requests would take minutes, and gigabytes, if a count had a cost of its own.
 func TestLargeCountsCostNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
-	writeFiles(t, map[string]string{"old.txt": "a\nb\nc\n", "new.txt": "a\nb\n", "trace.csv": "key,n\nhot,1000000000\ncold,7\n"})
+	writeFiles(t, map[string]string{"old.txt": "a\nb\nc\n", "new.txt": "a\nb\n", "trace.csv": "key,n\nhot,999999999\ncold,7\nhot,1\n"})
 	for command, want := range map[string]string{
 		"replay --trace trace.csv --topology old.txt --json":                `"keys": 1000000007`,
 		"replay --trace trace.csv --topology old.txt --json --bounded 1.25": `"keys": 1000000007`,

@@ -56,5 +56,8 @@ func Example_documents() {
 		err := rows.Scan(&key)
 		fmt.Println(key, err)
 	}
+	if err := rows.Err(); err != nil {
+		log.Fatal(err)
+	}
 	// Output: user:2 <nil>
 }

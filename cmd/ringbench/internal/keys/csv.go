@@ -144,6 +144,9 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		}
 		var record Record
 		if why == nil {
+			if previous == nil && c.count < 0 {
+				c.checkColumns(c.header, fields, c.key)
+			}
 			record, why = c.record(first.n, fields)
 			previous = fields
 		}

@@ -75,6 +75,10 @@ func (r *reading) directiveRecords(f Format, names []string) (parser, error) {
 	case f.count != "" && d.count < 0:
 		missing = f.count
 	default:
+		sample := r.lines.sample()
+		if i := slices.IndexFunc(sample, func(s string) bool { return !strings.HasPrefix(s, "#") }); i >= 0 && f.count == "" {
+			r.checkColumns(names, splitSpace(sample[i]), d.key)
+		}
 		r.how = fmt.Sprintf("column %s of a log with a #Fields line", textfile.Excerpt(names[d.key]))
 		return d.parse, nil
 	}

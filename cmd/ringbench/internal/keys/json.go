@@ -102,6 +102,15 @@ func (r *reading) jsonRecords(key, count string, convert func(string) string) pa
 		}
 	}
 
+	if sample := r.lines.sample(); count == "" && len(sample) > 0 {
+		first, _ := parseObject([]byte(sample[0]))
+		for name, value := range gjson.Parse(string(first)).ForEach {
+			if name.Str != key {
+				r.warnOfUnusedCount(name.Str, value.String(), "."+name.Str)
+			}
+		}
+	}
+
 	return func(dst []Record, line []byte) ([]Record, *lineError) {
 		o, why := parseObject(line)
 		if why != nil {
