@@ -236,9 +236,14 @@ func TestRejectedProcessTakesOverAfterTheOriginal(t *testing.T) {
 				w.wantLost(twin)
 				w.ok("close", w.Node("n2").Close())
 				elapse(20 * time.Second)
-				w.ok("routing", twin.CheckRouting())
-				if alone := seed == "n2:7022"; twin.Alone() != alone {
+				alone := seed == "n2:7022"
+				if twin.Alone() != alone {
 					w.Errorf("the replacement is standalone: %t, want %t", twin.Alone(), alone)
+				}
+
+				// Without a live seed, it has the ID but no ring.
+				if err := twin.CheckRouting(); (err != nil) != alone || errors.Is(err, membership.ErrDuplicateID) {
+					w.Errorf("CheckRouting returns %v", err)
 				}
 			})
 		})
@@ -264,7 +269,7 @@ func TestStandaloneOriginalIsNotRejectedByItsDuplicate(t *testing.T) {
 			elapse(time.Minute)
 		}
 		first, second := processes[0].CheckRouting(), processes[1].CheckRouting()
-		if first != nil || !errors.Is(second, membership.ErrDuplicateID) || len(events(processes[0], membership.Clash)) > 0 {
+		if errors.Is(first, membership.ErrDuplicateID) || !errors.Is(second, membership.ErrDuplicateID) || len(events(processes[0], membership.Clash)) > 0 {
 			t.Errorf("CheckRouting returns %v and %v, want only the second process to have lost", first, second)
 		}
 	})

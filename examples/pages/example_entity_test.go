@@ -42,7 +42,7 @@ func startHost[S any](ctx context.Context, node *membership.Cluster, kind entity
 // The following kinds and examples are shown in docs/entities/concepts.md and in the guides beside it.
 
 type Cart struct {
-	Items []string // only exported fields are kept
+	Items []string // the fields must be exported
 }
 
 var (

@@ -108,9 +108,9 @@
 // # States
 //
 // A state is encoded like a genserver message, after each update, and an update whose state
-// could not be decoded again is refused. Unexported fields are lost when the entity becomes
-// dormant, moves or rolls back; the strict mode of package entitytest finds such losses. See
-// Kind.Upgrade for changes to the state's type.
+// could not be decoded again is refused with [ErrBadState]. So is one that sets a field which
+// cannot be saved, such as an unexported one. Tag a cache `cbor:"-"`: it is then lost when the
+// entity becomes dormant, moves or rolls back. See Kind.Upgrade for changes to the state's type.
 //
 // An update that fails or panics is rolled back. Kind.Timeout limits a handler, and the time for which
 // it may delay a planned move. A handler is killed if it delays the move any longer, or until 5 seconds

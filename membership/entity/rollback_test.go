@@ -285,21 +285,22 @@ func TestUpgradeSeesAZeroField(t *testing.T) {
 	})
 }
 
-func TestInitKindWarnsOnceOfEachDroppedField(t *testing.T) {
+// A rollback to a release that lacks a field must not erase it.
+func TestInitKindRefusesAStateWithAnUnknownField(t *testing.T) {
 	type visits struct{ N int }
+	type account struct{ N, Balance int }
 	withDeployments(t, func(t *testing.T, d *deployment) {
 		deploy(d, entity.Kind[visits]{Init: func(_ context.Context, e *entity.Entity[visits]) error {
-			entity.Update(e, "visit", func(context.Context, *visits, int) (int, error) { return 0, nil })
+			entity.Update(e, "visit", func(_ context.Context, v *visits, _ int) (int, error) { v.N++; return v.N, nil })
 			return nil
 		}})
-		for _, key := range []string{"a", "b"} {
-			d.must(d.Set(t.Context(), "plan", key, map[string]int{"N": 1, "Credit": 7, "Debit": 2, "Unused": 0}))
-			_, err := d.Call(t.Context(), "plan", key, "visit", 1)
-			d.must(err)
+		if err := d.Set(t.Context(), "plan", "a", account{N: 1, Balance: 7}); !errors.Is(err, entity.ErrBadState) {
+			t.Errorf("a state with a balance: got %v, want ErrBadState", err)
 		}
-		if lines := d.log.take("field=$."); len(lines) != 2 {
-			t.Errorf("got the warnings %q, want one for Credit and one for Debit", lines)
-		}
+
+		d.must(d.Set(t.Context(), "plan", "b", account{N: 1}))
+		_, err := d.Call(t.Context(), "plan", "b", "visit", 1)
+		d.must(err)
 	})
 }
 

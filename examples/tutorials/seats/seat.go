@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Seat is the state of one entity. Only exported fields are stored.
+// A Seat is the state of one entity. Its fields must be exported.
 type Seat struct {
 	Holder string    // empty if the seat is free
 	Until  time.Time // the end of the hold

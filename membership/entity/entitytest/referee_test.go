@@ -128,16 +128,16 @@ type Cart struct {
 
 func TestStrictExposesALostField(t *testing.T) {
 	for want, cart := range map[string]Cart{
-		"Cart.total is unexported":               {total: 3},
-		"Cart.Lines[tea][1].price is unexported": {Lines: map[string][]*Line{"tea": {nil, {price: 3}}}},
-		"Cart.Note has the type int":             {Note: 3},
-		"Cart.Token is tagged":                   {Token: "x"},
+		"field total of entitytest_test.Cart is set":                    {total: 3},
+		"field price of entitytest_test.Line is set":                    {Lines: map[string][]*Line{"tea": {nil, {price: 3}}}},
+		"field Token of entitytest_test.Cart is set":                    {Token: "x"},
+		`job "a" does not survive dormancy: Cart.Note has the type int`: {Note: 3},
 	} {
 		kind := jobs(func(tx *entity.Tx[Cart], _ int) (int, error) {
 			*tx.State = cart
 			return 0, nil
 		})
-		wantFailure(t, func(t testing.TB) { entitytest.Call(strict.Start(t, kind), run, "a", 0) }, `job "a"`, want)
+		wantFailure(t, func(t testing.TB) { entitytest.Call(strict.Start(t, kind), run, "a", 0) }, want)
 	}
 }
 

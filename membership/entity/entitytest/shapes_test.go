@@ -106,7 +106,7 @@ func TestCompareReleases(t *testing.T) {
 		{"lost sign", storing[int8](), storing[uint](), "from int8 to uint64"},
 		{"new pointer", storing[priced](), storing[*renamed](), "from struct to *struct"},
 		{"zero that looks set", storing[priced](), storing[sized](), "omitzero"},
-		{"kind without handlers", entity.Kind[priced]{Name: "shop"}, entity.Kind[taxed]{Name: "shop"}, "old hosts erase it"},
+		{"kind without handlers", entity.Kind[priced]{Name: "shop"}, entity.Kind[taxed]{Name: "shop"}, ""},
 		{"renamed in a request", shop[int, priced, int]("buy"), shop[int, renamed, int]("buy"), "Queued messages"},
 		{"renamed in a reply", shop[int, int, priced]("buy"), shop[int, int, renamed]("buy"), "read zero without an error"},
 		{"renamed method", storing[int](), shop[int, int, int]("order"), "entity queue shop"},
@@ -124,6 +124,21 @@ func TestCompareReleases(t *testing.T) {
 				t.Errorf("got the faults %q, want %q", faults, tt.want)
 			}
 		})
+	}
+}
+
+// A file can describe a release whose kinds without handlers dropped unknown fields.
+func TestFieldThatARecordedReleaseErases(t *testing.T) {
+	old, err := shapesOf([]Kind{entity.Kind[priced]{Name: "shop"}})
+	next, nextErr := shapesOf([]Kind{entity.Kind[taxed]{Name: "shop"}})
+	if err != nil || nextErr != nil {
+		t.Fatal(err, nextErr)
+	}
+	recorded := old.Kinds["shop"]
+	recorded.DropsUnknown = true
+	old.Kinds["shop"] = recorded
+	if faults := compareReleases(old, next); !strings.Contains(strings.Join(faults, ""), "old hosts erase it") {
+		t.Errorf("got the faults %q, want one of an erased field", faults)
 	}
 }
 
