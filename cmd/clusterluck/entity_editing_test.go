@@ -46,7 +46,7 @@ func editedUsers(t *testing.T, n *membership.Cluster, from, to string) string {
 
 func exportUsers(t *testing.T, n *membership.Cluster, says ...string) string {
 	t.Helper()
-	return wantSays(t, cli.ExitOK, append(to(n), "entity", "export", "user"), says...)
+	return wantSays(t, cli.ExitOK, append(to(n), "entity", "export", "user", "--pending=false"), says...)
 }
 
 const (
@@ -142,13 +142,13 @@ func TestExportWarnsOfPendingMessages(t *testing.T) {
 		if err := (entity.Method[int, int]{Kind: "customer", Name: "greet"}).Enqueue(t.Context(), store, "ada", 1); err != nil {
 			t.Fatal(err)
 		}
-		script(t, n, cli.ExitOK, "entity export customer", "has pending messages")
+		script(t, n, cli.ExitOK, "entity export customer --pending=false", "has pending messages")
 
 		var overdue strings.Builder
 		for i := range 100 {
 			fmt.Fprintf(&overdue, `{"key":"%d","state":1}`+"\n", i)
 		}
-		script(t, n, cli.ExitOK, "entity import customer "+saveFile(t, overdue.String())+"\nentity export customer", "pending messages")
+		script(t, n, cli.ExitOK, "entity import customer "+saveFile(t, overdue.String())+"\nentity export customer --pending=false", "pending messages")
 	})
 }
 
