@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -47,7 +46,7 @@ type Config struct {
 	// a path outside the temporary directory, you must manage that path yourself: a
 	// killed node may still write to it, and calling [Cluster.Wipe] fails the test.
 	//
-	// The Logger that it receives writes only errors, such as panics, to [slog.Default].
+	// The Logger that it receives writes only recovered panics, to [slog.Default].
 	Node func(*membership.Config)
 }
 
@@ -235,7 +234,7 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	n.process = new(process) // first, because the test may end in Config.Node
 	config := membership.Config{ID: n.id, Addr: n.id + ":7022", Cookie: c.cookie, Network: c.network.Host(n.id), Dir: n.dir}
 	config.EncodeLocal = c.config.EncodeLocal
-	config.Logger = nodelog.Default(slog.LevelError) // the faults that a test injects cause warnings
+	config.Logger = nodelog.PanicsOnly() // the faults that a test injects cause warnings
 	if n.client {
 		config.Client, config.Addr, config.Discover = true, "", c.seeds
 	}

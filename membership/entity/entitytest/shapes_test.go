@@ -134,9 +134,9 @@ func TestFieldThatARecordedReleaseErases(t *testing.T) {
 	if err != nil || nextErr != nil {
 		t.Fatal(err, nextErr)
 	}
-	recorded := old.Kinds["shop"]
+	recorded := old["shop"]
 	recorded.DropsUnknown = true
-	old.Kinds["shop"] = recorded
+	old["shop"] = recorded
 	if faults := compareReleases(old, next); !strings.Contains(strings.Join(faults, ""), "old hosts erase it") {
 		t.Errorf("got the faults %q, want one of an erased field", faults)
 	}
