@@ -162,12 +162,13 @@ func (s *Store) load() (Found, error) {
 	for i, name := range stateNames() {
 		c := candidate{path: s.path(name)}
 		data, err := s.disk.ReadFile(c.path)
+		unread := err != nil && !errors.Is(err, fs.ErrNotExist)
 		if err == nil {
 			c.seq, c.state, err = ParseFile(data)
 		}
 		var version *VersionError
-		if errors.As(err, &version) || errors.Is(err, fs.ErrPermission) {
-			return Found{}, failed("read", c.path, err) // the file is not damaged, and may be the newest
+		if unread || errors.As(err, &version) {
+			return Found{}, failed("read", c.path, err) // the file may be intact, and the newest
 		}
 		c.err = err
 		files[i] = c

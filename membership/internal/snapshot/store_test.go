@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
@@ -248,6 +249,30 @@ func TestOpenWithoutPermission(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The files are intact, so the error must not advise their removal. Nor may the older state replace the newest.
+func TestOpenWithTooFewDescriptors(t *testing.T) {
+	d, newest, _ := saved(t, "one", "two")
+	_, _, err := snapshot.Open(home, exhausted{d, newest})
+	if !errors.Is(err, errNoDescriptors) || strings.Contains(err.Error(), "remove") {
+		t.Errorf("got the error %v, want one without advice to remove a file", err)
+	}
+}
+
+var errNoDescriptors = errors.New("too many open files")
+
+// An exhausted is a disk on which reading one path fails for lack of descriptors.
+type exhausted struct {
+	*disk
+	path string
+}
+
+func (d exhausted) ReadFile(path string) ([]byte, error) {
+	if filepath.ToSlash(path) == d.path {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: errNoDescriptors}
+	}
+	return d.disk.ReadFile(path)
 }
 
 // A guarded is a disk on which one path cannot be opened.
