@@ -49,12 +49,13 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 
-	// The queue could omit a count of lost casts, or still hold a crash when the program exits. Those
-	// records bypass it, and so do the program's own faults. Neither delays a link or gossip.
+	// The queue could still hold a count of lost casts or a crash when the program exits. Their writers
+	// wait, and so do those of the program's own faults. Neither delays a link or gossip.
 	ofProgram := server != "" && server != h.gossip
 	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == "" && pool == ""
 	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {
-		return h.Handler.Handle(ctx, out)
+		h.queue.addAndWait(ctx, h.Handler, out)
+		return nil
 	}
 	h.queue.add(h.Handler, out)
 	return nil
