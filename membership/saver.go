@@ -10,10 +10,9 @@ import (
 // A saver writes states to disk one at a time. Of the states that are queued, it keeps only
 // the newest.
 type saver struct {
-	busy    bool
-	failing bool            // the last save has failed
-	next    *effect.Save    // the queued state, or nil
-	ended   chan<- struct{} // closed when the last is written; nil until the node closes
+	busy  bool
+	next  *effect.Save    // the queued state, or nil
+	ended chan<- struct{} // closed when the last is written; nil until the node closes
 }
 
 func (g *gossip) save(s *effect.Save) {
@@ -63,11 +62,15 @@ func (g *gossip) writeNext() {
 
 // reportSave emits Unsaved when saving starts to fail, and Saved when it recovers.
 func (g *gossip) reportSave(now time.Time, err error) {
-	switch {
-	case err != nil && !g.saver.failing:
+	var fault *string
+	if err != nil {
+		fault = new(err.Error())
+	}
+
+	switch failedBefore := g.unsaved.Swap(fault) != nil; {
+	case err != nil && !failedBefore:
 		g.emit(g.log, compactEvent{at: now.UnixNano(), kind: unsaved, why: err.Error()}, "err", err)
-	case err == nil && g.saver.failing:
+	case err == nil && failedBefore:
 		g.emit(g.log, compactEvent{at: now.UnixNano(), kind: saved})
 	}
-	g.saver.failing = err != nil
 }

@@ -26,12 +26,12 @@ func TestBrowserPreviewsReplicas(t *testing.T) {
 
 	// Alone in its zone, a node holds a replica of every key, although no key changes its first owner.
 	preview("rezone", "fra-1", "west")
-	b.until(`document.querySelector('#moved').textContent.startsWith('0.00 % of all keys')`, 30*time.Second)
+	b.until(`document.querySelector('#moved').textContent.startsWith('0.00 % of all keys would get another first owner')`, 30*time.Second)
 	b.until(`/^With 2 replicas of each key, [1-9]/.test(`+replicated+`) && `+warning+` === ''`, 30*time.Second)
 	b.until(column("replicas", 1)+`[0] === 'fra-1' && `+column("replicas", 2)+`.filter(Boolean).length === 1 && `+column("replicas", 3)+`.filter(Boolean).length === 2`, 30*time.Second)
 
 	preview("insert", "constructor", "")
-	b.until(warning+` === 'Other members have a zone, and constructor would have none.'`, 30*time.Second)
+	b.until(warning+` === 'Warning: other members have a zone, but constructor would have none. Enter a zone.'`, 30*time.Second)
 	b.until(column("replicas", 2)+`[0] === '100.0 %' && `+column("replicas", 3)+`[0] === ''`, 30*time.Second)
 	b.picture("replicas.png")
 
@@ -39,7 +39,7 @@ func TestBrowserPreviewsReplicas(t *testing.T) {
 	b.until(column("replicas", 1)+`[0] === 'lon-1' && `+warning+` === ''`, 30*time.Second)
 
 	preview("remove", "fra-1, ams-1", "")
-	b.until(`/^[0-9.]+ % of all keys would keep none of their replicas.$/.test(`+warning+`)`, 30*time.Second)
+	b.until(`/^Warning: [0-9.]+ % of all keys would keep none of their replicas. Change one node at a time.$/.test(`+warning+`)`, 30*time.Second)
 	b.picture("no-survivor.png")
 
 	preview("remove", "nobody", "")

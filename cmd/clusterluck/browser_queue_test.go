@@ -130,6 +130,11 @@ func TestBrowserOpensTheFailuresOfAKind(t *testing.T) {
 	b.until(listed, time.Minute)
 	b.readable("queue-light-800")
 
+	// The Tab key reaches a command, and selects it for copying.
+	evaluate[bool](b, `document.querySelector('#close').focus(), true`)
+	b.press("\t")
+	b.until(`document.activeElement.matches('#queue code') && getSelection().toString().trim() === document.activeElement.textContent`, time.Minute)
+
 	// The commands must work as they are shown.
 	repaired.Store(true)
 	const commands = `[...document.querySelectorAll('#queue tbody tr')].map(tr => tr.cells[6].children[tr.cells[2].textContent === 'send' ? 0 : 1].textContent)`

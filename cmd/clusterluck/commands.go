@@ -25,7 +25,7 @@ func addCommands(e *app.Env, root *cobra.Command) {
 	group("Inspect a cluster:",
 		inspect.NewCheckCommand(e), inspect.NewEventsCommand(e), inspect.NewMembersCommand(e), inspect.NewOwnersCommand(e), inspect.NewRingCommand(e),
 		inspect.NewStatusCommand(e), inspect.NewTopCommand(e), inspect.NewWhyCommand(e))
-	group("Change the ring:", append(ring.NewChangeCommands(e), ring.NewCommitCommand(e), ring.NewPlanCommand(e))...)
+	group("Change the ring:", append(ring.NewChangeCommands(e), ring.NewCommitCommand(e), ring.NewConfigureCommand(e), ring.NewPlanCommand(e))...)
 	group("Work with servers and entities:", entities.NewCallCommand(e), entities.NewCastCommand(e), entities.NewDrainCommand(e), entities.NewEntitiesCommand(e), entities.NewEntityCommand(e), entities.NewServersCommand(e))
 	group("Query from scripts:", append(ring.NewReadCommands(e), inspect.NewWaitCommand(e))...)
 	group("Configure access:", access.NewConfigCommand(e), access.NewContextCommand(e), access.NewCookieCommand(e))

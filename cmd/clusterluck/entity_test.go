@@ -150,7 +150,7 @@ func TestCheckAndWaitTellWhetherANodeCanRestart(t *testing.T) {
 		a := nodes[0]
 		script(t, a, cli.ExitOK, "wait --restart c\ncheck --restart c", "c can restart now")
 		script(t, a, cli.ExitDegraded, "check --restart b", "of kind counter in memory: run clusterluck drain b")
-		script(t, a, cli.ExitOK, "drain b\nwait --restart b\ncheck --restart b", "b is drained: to undo that, run clusterluck drain NODE --undo b can restart now")
+		script(t, a, cli.ExitOK, "drain b\nwait --restart b\ncheck --restart b", "b is drained: to undo that, run clusterluck drain --undo b b can restart now")
 		script(t, a, cli.ExitDegraded, "check --restart a -o ndjson", `"safe":false,"risks":["a is the only host of kind counter`)
 		script(t, a, cli.ExitNotFound, "check --restart d")
 		script(t, a, cli.ExitNotFound, "wait --restart d")

@@ -102,7 +102,7 @@ func TestDrainTakesANodeOutOfItsPools(t *testing.T) {
 		script(t, nodes[2], cli.ExitDegraded, "check --restart b", last)
 		script(t, nodes[2], cli.ExitTimeout, "wait --restart b --timeout 2s", last)
 		script(t, nodes[2], cli.ExitFailed, "drain b", `last member of pool "images"`, "--allow-last-host")
-		script(t, nodes[2], cli.ExitDegraded, "drain b --allow-last-host\ncheck", "pool images has no live member: run clusterluck drain NODE --undo for a and b")
+		script(t, nodes[2], cli.ExitDegraded, "drain b --allow-last-host\ncheck", "pool images has no live member: start another worker, or run clusterluck drain --undo a, and the same for the others")
 		script(t, nodes[2], cli.ExitOK, "drain a --undo\nwait --agree\ncheck", "a serves the pool images again")
 	})
 }

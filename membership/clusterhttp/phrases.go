@@ -83,3 +83,24 @@ func brief(d time.Duration) string {
 	}
 	return fmt.Sprintf("%d ms", d.Milliseconds())
 }
+
+// operands returns the end of a command for a POSIX shell, after its flags.
+func operands(args ...string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	var words []string
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		words = append(words, "--")
+	}
+	for _, arg := range args {
+		if strings.Trim(arg, plain) != "" {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		words = append(words, arg)
+	}
+	return strings.Join(words, " ")
+}
+
+// commandFor returns the command of a next step for the first of some members.
+func commandFor(verb string, nodes []string) string {
+	return "clusterluck " + verb + " " + safeLine(operands(nodes[0])) + when(len(nodes) > 1, ", and the same for the others")
+}

@@ -118,7 +118,7 @@ func (d *diagnosis) checkPools(pools []pool) {
 func (p *pool) remedy() string {
 	switch {
 	case len(p.Drained) > 0:
-		return "run clusterluck drain NODE --undo for " + list(p.Drained) + ", or start another worker"
+		return "start another worker, or run " + commandFor("drain --undo", p.Drained)
 	case len(p.down) > 0:
 		return "restart " + list(p.down) + ", or start another worker"
 	}
@@ -137,8 +137,8 @@ func (d *diagnosis) checkServers(reports []memberReport) {
 		}
 	}
 
-	d.addServers("dead-server", critical, dead, " has crashed or is not running, so its share of a pool's requests fails: restart the process, or run clusterluck drain NODE")
-	d.addServers("crashed-server", notice, crashed, " has crashed and was not restarted; it has no requests now, but restart the process before it gets some")
+	d.addServers("dead-server", critical, dead, " has crashed or is not running, so its share of a pool's requests fails: restart the process", "drain")
+	d.addServers("crashed-server", notice, crashed, " has crashed and was not restarted; it has no requests now, but restart the process before it gets some", "")
 	d.addServerSentence(dead, "not running")
 }
 
@@ -156,15 +156,19 @@ func (d *diagnosis) checkOverload(reports []memberReport) {
 		}
 	}
 
-	d.addServers("overload", warning, calls, " is overloaded, and its calls are refused or time out: add members, reduce the load, or speed up the handler; give Async functions a bound with SetMaxAsync")
-	d.addServers("overload", warning, casts, " is overloaded, and has more casts than a stop could finish: add members, or slow down their producers")
+	d.addServers("overload", warning, calls, " is overloaded, and its calls are refused or time out: add members, reduce the load, or speed up the handler; give Async functions a bound with SetMaxAsync", "")
+	d.addServers("overload", warning, casts, " is overloaded, and has more casts than a stop could finish: add members, or slow down their producers", "")
 	d.addServerSentence(either, "overloaded")
 }
 
-// addServers adds a problem for each server in nodes, which lists the nodes on which it has that problem.
-func (d *diagnosis) addServers(problem, severity string, nodes map[string][]string, detail string) {
+// addServers adds a problem for each server in nodes, which lists the nodes on which it has that problem. The
+// command with the given verb, if any, is an alternative to the advice in detail.
+func (d *diagnosis) addServers(problem, severity string, nodes map[string][]string, detail, verb string) {
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		text := "Server " + safeLine(name) + " on " + list(nodes[name]) + detail
+		if verb != "" {
+			text += ", or run " + commandFor(verb, nodes[name])
+		}
 		d.problems = append(d.problems, Problem{Type: problem, Severity: severity, Nodes: nodes[name], Text: text})
 	}
 }

@@ -190,16 +190,5 @@ func stateOf(p entity.Pending) rowState {
 // entityCommand returns a command that is safe to paste into a shell. A store may derive the ID of an
 // alarm from its key in any way.
 func entityCommand(verb string, args ...string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-	words := []string{"clusterluck", "entity", verb}
-	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
-		words = append(words, "--")
-	}
-	for _, arg := range args {
-		if strings.Trim(arg, plain) != "" {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		words = append(words, arg)
-	}
-	return strings.Join(words, " ")
+	return "clusterluck entity " + verb + " " + operands(args...)
 }

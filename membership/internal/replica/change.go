@@ -79,11 +79,15 @@ const DefaultWeight = 3
 
 // defaultWeight returns the weight of a node that was given none.
 func (r *Replica) defaultWeight() uint16 {
-	settings := r.Settings
 	if r.Alone() { // it is about to found a ring
-		settings = r.cfg.Settings
+		return DefaultWeightOf(r.cfg.Settings)
 	}
-	if w := settings.Weight; w > 0 && w <= math.MaxUint16 {
+	return DefaultWeightOf(r.Settings)
+}
+
+// DefaultWeightOf returns that weight in a ring with the given settings.
+func DefaultWeightOf(s placement.Settings) uint16 {
+	if w := s.Weight; w > 0 && w <= math.MaxUint16 {
 		return uint16(w)
 	}
 	return DefaultWeight

@@ -36,6 +36,7 @@ func vary(p Plan, client bool) Plan {
 	drawCollection(&p)
 	drawDuplicate(&p)
 	drawZones(&p)
+	drawSettings(&p)
 	p.Client = client
 	return p
 }

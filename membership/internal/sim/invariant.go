@@ -41,6 +41,7 @@ const (
 	MeetSucceeds            // I27: a meeting of two healthy members of one ring succeeds
 	OneProcess              // I28: of two processes with one ID, the one that the ring admitted last keeps it; after one admission, the earlier
 	KeepsZone               // I29: a member is in its configured zone, however it has entered the ring
+	KeepsSettings           // I30: a standalone node keeps its settings if other standalone nodes join it
 	invariants
 )
 
@@ -74,6 +75,7 @@ var invariantNames = [invariants][2]string{
 	MeetSucceeds:  {"I27", "two healthy members of one ring can meet"},
 	OneProcess:    {"I28", "an ID belongs to the first process of its last admission"},
 	KeepsZone:     {"I29", "a member is in its configured zone"},
+	KeepsSettings: {"I30", "the first node's settings are those of its ring"},
 	Survives:      {"I25", "a merge keeps both unrelated rings, and no node knowingly leaves the larger side of a fork"},
 }
 

@@ -42,6 +42,7 @@ type Plan struct {
 type Host struct {
 	Node      string
 	Zone      string
+	Copies    int // in the settings of a ring that it founds
 	Skew      world.Skew
 	NoDisk    bool
 	Ghost     bool  // never runs, although it may be inserted into the ring

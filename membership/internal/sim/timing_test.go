@@ -32,6 +32,7 @@ var timedPlans = []timedPlan{
 	{"client.check: the client may adopt the ring", "forks-612508208198", 1},
 	{"core.catchUp: the node is leaving", "forks-60415736122", 2},
 	{"core.entryChanged: the entry was present", "mixed-402376341303.json", 30},
+	{"core.entryChanged: the node's own entry has become a tombstone", "faults-1799900792.json", 0},
 	{"core.take: only the node's own tombstone sets the notifier", "seeds-16", 0},
 	{"core.tickLeave: the members have reloaded", "forks-662145308923.json", 253},
 	{"liveness.correct: a correction is due", "mixed-7100001746", 1},
@@ -63,6 +64,9 @@ func (p timedPlan) load(t *testing.T) (plan sim.Plan) {
 	} else {
 		familyName, digits, _ := strings.Cut(p.plan, "-")
 		plan = family(t, familyName).Draw(testenv.Must(strconv.ParseUint(digits, 10, 64)))
+		for i := range plan.Hosts {
+			plan.Hosts[i].Copies = 0 // other settings would add an operation, and so change the timing
+		}
 	}
 	plan.Seed += p.timing
 	return plan

@@ -38,6 +38,7 @@ type view struct {
 	owed       []*written // the operations that it had before it reloaded the ring
 	links      map[string]bool
 	heard      map[uint64]bool // broadcasts, by their numbers
+	founding   founding
 
 	opponents map[string]uint64 // by ID: the epoch of a peer's record at its last exchange of a Fork with the node
 }
@@ -111,6 +112,7 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	v.noteOpponents(c, out)
 	r.watchResets(h, v, out.Events)
 	r.watchEpoch(h, v)
+	r.checkFounding(h, v, c)
 	if out.Save != nil {
 		r.checkSave(h, v, out.Save)
 	}

@@ -61,6 +61,7 @@ var problems = []problem{
 	{severity: degrading, found: func(r *checkReply) bool { return r.StoreError != "" }},
 	{severity: degrading, found: diagnosed("no-host")},
 	listing(mentioned, "kinds without a host", func(r *checkReply) []string { return r.Unhosted }),
+	listing(repairable, "cannot save their state", func(r *checkReply) []string { return r.NodesWith("unsaved") }),
 	{severity: repairable, phrase: "some pools are empty", found: diagnosed("empty-pool")},
 	{severity: repairable, phrase: "some servers are not running", found: diagnosed("dead-server")},
 	{severity: degrading, phrase: "some hosts cannot use their store", found: diagnosed("store-fault")},

@@ -49,6 +49,8 @@ type statusReply struct {
 	Pools   []report.PoolShares `json:"pools,omitempty"`
 	report.Placement
 
+	Settings report.Settings `json:"settings"`
+
 	report.Diagnosis
 }
 
@@ -92,7 +94,14 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	if err != nil {
 		return s, err
 	}
-	s = statusReply{Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{}, Placement: report.PlacementOf(v.State)}
+	settings, err := o.Settings(ctx)
+	if err != nil {
+		return s, err
+	}
+	s = statusReply{
+		Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{},
+		Placement: report.PlacementOf(v.State), Settings: report.SettingsOf(settings),
+	}
 
 	// A hung member delays both the census and the check for agreement, so they run together.
 	var drains map[string]drainStatus
@@ -190,7 +199,7 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 	if err := report.WritePools(w, s.Pools); err != nil {
 		return err
 	}
-	_, err := fmt.Fprint(w, "\nOWNS counts only the first owner of each key, not its other replicas.\n")
+	_, err := fmt.Fprintf(w, "\nOWNS counts only the first owner of each key, not its other replicas.\nThe cluster has %s.\n", s.Settings)
 	return err
 }
 
@@ -222,7 +231,7 @@ func (s statusReply) sentence() string {
 		if s.Ring != "" {
 			where = " in " + ring
 		}
-		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, strings.Join(append([]string{s.Why}, s.PoolFailures()...), "; "))
+		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, strings.Join(slices.Concat([]string{s.Why}, s.MemberFailures(), s.PoolFailures()), "; "))
 	}
 	var quiet []string // "down: d, e"
 	silent := make(map[string]bool)
@@ -263,6 +272,9 @@ func (s statusReply) sentence() string {
 	}
 	if nodes := s.NodesWith("overload"); len(nodes) > 0 {
 		parts = append(parts, "overloaded: "+report.List(nodes))
+	}
+	if nodes := s.NodesWith("unsaved"); len(nodes) > 0 {
+		parts = append(parts, "cannot save their state: "+report.List(nodes))
 	}
 	if len(s.Paused) > 0 {
 		parts = append(parts, "paused kinds: "+report.List(s.Paused))

@@ -7,8 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
-	"github.com/clusterluck/clusterluck/hashring"
-	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/internal/preview"
 )
 
 // A poolChange is the effect of a plan on a pool.
@@ -18,45 +17,23 @@ type poolChange struct {
 	Members int     `json:"members"` // the number that remain
 }
 
-// planPools returns the effect of x on each pool of which it updates or removes a member. A node that is
-// inserted has registered in no pool yet.
-func planPools(v report.View, x membership.Changes) (changes []poolChange, err error) {
+// planPools returns the effect of x on each pool of which it updates or removes a member.
+func planPools(v report.View, x preview.Changes) (changes []poolChange, err error) {
 	for _, g := range report.Pools(v.Listed) {
 		before, err := v.RingOf(g)
 		if err != nil {
 			return nil, err
 		}
-
-		after, affected := before.Ring(), false
-		err = after.Update(func(tx *hashring.Tx) error {
-			for _, n := range x.Update {
-				if !before.Has(n.ID) || n.Weight == 0 {
-					continue
-				}
-				affected = true
-				if err := tx.SetWeight(n.ID, n.Weight); err != nil {
-					return err
-				}
-			}
-			for _, id := range x.Remove {
-				if tx.Remove(id) {
-					affected = true
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
+		own, affected := x.InPool(before)
 		if !affected {
 			continue
 		}
 
-		delta, err := hashring.Diff(before, after.Snapshot())
+		delta, err := own.Delta(before)
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, poolChange{g.Name, delta.Moved, after.Len()})
+		changes = append(changes, poolChange{g.Name, delta.Moved, before.Len() - len(own.Remove)})
 	}
 	return changes, nil
 }

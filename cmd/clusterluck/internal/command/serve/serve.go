@@ -74,12 +74,12 @@ func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.String("host", "", "`host[:port]` to listen on; a subnet, such as 10.0.9.0/24, selects this machine's address in it (default --hostname and --port)")
 	f.String("advertise", "", "`host[:port]` that other nodes dial; the host may be a subnet, as in --host (default --host and --port; for a wildcard host, the address of the default route)")
 	f.String("ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
-	f.String("layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
-	replicas := f.Int("replicas", 2, "replication factor that the tools display; calls ignore it, and use KeyCall.Copies")
-	weight := f.Int("default-weight", membership.DefaultWeight, "weight of nodes that are not given one")
+	f.String("layout", "v1", "key placement of a new cluster: v1, or clusterluck to match the JavaScript library; see configure")
+	replicas := f.Int("replicas", 2, "replication factor of a new cluster, which the tools display; calls use KeyCall.Copies instead")
+	weight := f.Int("default-weight", membership.DefaultWeight, "default weight of a new cluster, for the nodes that are not given one")
 	f.Int("pfactor", *replicas, "alias of --replicas")
 	f.Int("rfactor", *weight, "alias of --default-weight")
-	f.Int("weight", 0, "weight of this node (default --default-weight)")
+	f.Int("weight", 0, "weight of this node (default the cluster's default weight)")
 	f.StringSliceVar(&s.meet, "meet", nil, "seed `members` to join: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
 	f.Int("min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
@@ -122,8 +122,10 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 		ShutdownDelay: -1, StopTimeout: stopTimeout,
 		OnListen: func(node *membership.Cluster, page string) {
 			started = true
-			note("node %q listens at %s", node.ID(), node.Addr())
-			web.announce(note, page)
+			unlessBlocked(func() {
+				note("node %q listens at %s", node.ID(), node.Addr())
+				web.announce(note, page)
+			})
 			go s.expect(ctx, node, c.Node.Logger)
 		},
 	})
@@ -135,6 +137,19 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 		return cli.Errorf(cli.ExitFailed, "the node stopped unexpectedly: see its log for the reason")
 	}
 	return err
+}
+
+// unlessBlocked calls write, but waits for it only briefly. A full pipe must not keep the node from serving or stopping.
+func unlessBlocked(write func()) {
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		write()
+	}()
+	select {
+	case <-written:
+	case <-time.After(time.Second):
+	}
 }
 
 // onHangup returns the handler of SIGHUP. It calls reload, and also calls stop if

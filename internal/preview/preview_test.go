@@ -1,0 +1,32 @@
+package preview_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/preview"
+)
+
+func TestChangesFillInWhatIsNotGiven(t *testing.T) {
+	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a", Weight: 2, Zone: "east"}, hashring.Node{ID: "b", Weight: 2}, hashring.Node{ID: "c"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := preview.Changes{
+		Insert: []hashring.Node{{ID: "a", Weight: 9}, {ID: "x"}}, Update: []hashring.Node{{ID: "b", Zone: "west"}}, Remove: []string{"c"},
+		DefaultWeight: 6,
+	}
+
+	after, err := x.Apply(ring.Snapshot())
+	if got, want := maps.Collect(after.Weights()), map[string]int{"a": 2, "b": 2, "x": 6}; err != nil || !maps.Equal(got, want) {
+		t.Errorf("got the weights %v, %v; want %v", got, err, want)
+	}
+	if got := x.WithoutZone(ring.Snapshot()); !slices.Equal(got, []string{"x"}) {
+		t.Errorf("WithoutZone = %v, want [x]", got)
+	}
+	if own, affected := x.InPool(ring.Snapshot()); !affected || len(own.Insert)+len(own.Update) > 0 || !slices.Equal(own.Remove, x.Remove) {
+		t.Errorf("InPool = %+v, %t; want only the removal", own, affected)
+	}
+}

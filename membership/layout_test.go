@@ -1,0 +1,125 @@
+package membership_test
+
+// These tests check which node's layout a cluster gets, and that a node warns if its own is ignored.
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+)
+
+// A site starts nodes that have layouts and seeds of their own, and keeps their warnings.
+type site struct {
+	*clustertest.Cluster
+	layouts map[string]membership.Layout
+	seeds   map[string][]string
+
+	mu       sync.Mutex
+	warnings []string
+}
+
+func withSite(t *testing.T, test func(*testing.T, *site)) {
+	testenv.Bubble(t, func(t *testing.T) {
+		s := &site{layouts: make(map[string]membership.Layout), seeds: make(map[string][]string)}
+		s.Cluster = clustertest.Config{Node: func(c *membership.Config) {
+			c.Layout, c.Join = s.layouts[c.ID], s.seeds[c.ID]
+			c.Logger = slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		}}.New(t, 0)
+		test(t, s)
+	})
+}
+
+func (s *site) Write(line []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.warnings = append(s.warnings, string(line))
+	return len(line), nil
+}
+
+// layoutWarnings returns the warnings of a node about a layout.
+func (s *site) layoutWarnings(id string) (lines string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, line := range s.warnings {
+		if strings.Contains(line, "layout") && strings.Contains(line, " node="+id+" ") {
+			lines += line
+		}
+	}
+	return lines
+}
+
+func (s *site) start(id string, l membership.Layout, seeds ...string) *membership.Cluster {
+	s.layouts[id] = l
+	for _, seed := range seeds {
+		s.seeds[id] = append(s.seeds[id], s.Node(seed).Addr())
+	}
+	node := s.Add(id)
+	elapse(10 * time.Second)
+	return node
+}
+
+func TestFirstNodesLayoutApplies(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		want := membership.Layout{Rule: hashring.Clusterluck, Copies: 3, Weight: 10}
+		first := s.start("a", want)
+		s.start("b", membership.Layout{Copies: 2, Weight: 5}, "a")
+		s.start("c", membership.Layout{}, "a")
+
+		for _, node := range s.Nodes() {
+			if got := node.Settings().Layout; got != want {
+				t.Errorf("%s has the layout %+v, want %+v", node.ID(), got, want)
+			}
+			if m, _ := first.Member(node.ID()); m.Weight != 10 {
+				t.Errorf("%s has the weight %d, want the cluster's default of 10", node.ID(), m.Weight)
+			}
+		}
+		if got := s.layoutWarnings("a") + s.layoutWarnings("c"); got != "" {
+			t.Errorf("nodes whose layout is not ignored warn: %s", got)
+		}
+		if got := s.layoutWarnings("b"); !strings.Contains(got, "Copies:2") || !strings.Contains(got, "Copies:3") {
+			t.Errorf("the warnings of b are %q, want one with both layouts", got)
+		}
+	})
+}
+
+func TestMergeWithAnOlderRing(t *testing.T) {
+	for _, confirmed := range []bool{false, true} {
+		t.Run(fmt.Sprint("confirmed=", confirmed), func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				older := membership.Layout{Points: 20}
+				x := s.start("x", older)
+				s.start("y", older, "x")
+				a := s.start("a", membership.Layout{})
+				s.start("b", membership.Layout{}, "a")
+
+				want, loser := older, "a"
+				if confirmed {
+					want, loser = a.Settings().Layout, "x"
+					if err := a.Configure(t.Context(), a.Settings()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := x.Meet(t.Context(), a.Addr()); err != nil {
+					t.Fatal(err)
+				}
+				s.WaitAgree()
+				elapse(time.Second)
+
+				if got := a.Settings().Layout; got != want {
+					t.Errorf("the layout is %+v, want %+v", got, want)
+				}
+				if got := s.layoutWarnings(loser); !strings.Contains(got, "Points:20") || !strings.Contains(got, "Points:0") {
+					t.Errorf("the warnings of %s are %q, want one with both layouts", loser, got)
+				}
+			})
+		})
+	}
+}
