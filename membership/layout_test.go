@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// A site starts nodes that have layouts and seeds of their own, and keeps their warnings.
-type site struct {
+// A layoutSite starts nodes that have layouts and seeds of their own, and keeps their warnings.
+type layoutSite struct {
 	*clustertest.Cluster
 	layouts map[string]membership.Layout
 	seeds   map[string][]string
@@ -26,9 +26,9 @@ type site struct {
 	warnings []string
 }
 
-func withSite(t *testing.T, test func(*testing.T, *site)) {
+func withLayouts(t *testing.T, test func(*testing.T, *layoutSite)) {
 	testenv.Bubble(t, func(t *testing.T) {
-		s := &site{layouts: make(map[string]membership.Layout), seeds: make(map[string][]string)}
+		s := &layoutSite{layouts: make(map[string]membership.Layout), seeds: make(map[string][]string)}
 		s.Cluster = clustertest.Config{Node: func(c *membership.Config) {
 			c.Layout, c.Join = s.layouts[c.ID], s.seeds[c.ID]
 			c.Logger = slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -37,7 +37,7 @@ func withSite(t *testing.T, test func(*testing.T, *site)) {
 	})
 }
 
-func (s *site) Write(line []byte) (int, error) {
+func (s *layoutSite) Write(line []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.warnings = append(s.warnings, string(line))
@@ -45,7 +45,7 @@ func (s *site) Write(line []byte) (int, error) {
 }
 
 // layoutWarnings returns the warnings of a node about a layout.
-func (s *site) layoutWarnings(id string) (lines string) {
+func (s *layoutSite) layoutWarnings(id string) (lines string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, line := range s.warnings {
@@ -56,7 +56,7 @@ func (s *site) layoutWarnings(id string) (lines string) {
 	return lines
 }
 
-func (s *site) start(id string, l membership.Layout, seeds ...string) *membership.Cluster {
+func (s *layoutSite) start(id string, l membership.Layout, seeds ...string) *membership.Cluster {
 	s.layouts[id] = l
 	for _, seed := range seeds {
 		s.seeds[id] = append(s.seeds[id], s.Node(seed).Addr())
@@ -67,7 +67,7 @@ func (s *site) start(id string, l membership.Layout, seeds ...string) *membershi
 }
 
 func TestFirstNodesLayoutApplies(t *testing.T) {
-	withSite(t, func(t *testing.T, s *site) {
+	withLayouts(t, func(t *testing.T, s *layoutSite) {
 		want := membership.Layout{Rule: hashring.Clusterluck, Copies: 3, Weight: 10}
 		first := s.start("a", want)
 		s.start("b", membership.Layout{Copies: 2, Weight: 5}, "a")
@@ -93,7 +93,7 @@ func TestFirstNodesLayoutApplies(t *testing.T) {
 func TestMergeWithAnOlderRing(t *testing.T) {
 	for _, confirmed := range []bool{false, true} {
 		t.Run(fmt.Sprint("confirmed=", confirmed), func(t *testing.T) {
-			withSite(t, func(t *testing.T, s *site) {
+			withLayouts(t, func(t *testing.T, s *layoutSite) {
 				older := membership.Layout{Points: 20}
 				x := s.start("x", older)
 				s.start("y", older, "x")

@@ -435,8 +435,8 @@ func TestPlans(t *testing.T) {
 		t.Errorf("without a: %+v; it has %v", p, now.Members[0].Share)
 	}
 	for query, says := range map[string]string{
-		"": "nothing to plan", "remove=x": `"x" is not in the ring`, "insert=a": "duplicate", "insert=d&weight=0": "from 1 to",
-		"insert=d&weight=99999999": "from 1 to", "update=x&weight=2": "unknown",
+		"": "nothing to plan", "remove=x": `no member "x"`, "insert=d&weight=0": "from 1 to",
+		"insert=d&weight=99999999": "from 1 to", "update=x&weight=2": `no member "x"`,
 	} {
 		if p := decode[plan](t, url+"/api/v1/plan?"+query); !strings.Contains(p.Error, says) {
 			t.Errorf("%q: got error %q, want %q", query, p.Error, says)

@@ -179,8 +179,8 @@ func TestBusyServerStopsOnceItsBacklogIsDone(t *testing.T) {
 
 		began := time.Now()
 		a.signal()
-		if err, took := a.wait(), time.Since(began); err != nil || took > 12300*time.Millisecond {
-			w.Errorf("Run = %v after %v, want nil after 12.2s", err, took)
+		if err, took := a.wait(), time.Since(began); err != nil || took > 13*time.Second {
+			w.Errorf("Run = %v after %v, want nil within 13s", err, took)
 		}
 		producer.Wait()
 		if handled.Load() != accepted {

@@ -52,6 +52,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{StoreError: "x"}, "", true, true},
 		{checkReply{Diagnosis: diagnosis("no-host")}, "", true, true},
 		{checkReply{Diagnosis: report.Diagnosis{Unhosted: []string{"x"}}}, "kinds without a host: x", false, false},
+		{checkReply{Diagnosis: report.Diagnosis{Problems: []clusterhttp.Problem{{Type: "unsaved", Nodes: []string{"a"}}}}}, "cannot save their state: a", true, false},
 		{checkReply{Diagnosis: diagnosis("empty-pool")}, "some pools are empty", true, false},
 		{checkReply{Diagnosis: diagnosis("dead-server")}, "some servers are not running", true, false},
 		{checkReply{Diagnosis: diagnosis("store-fault")}, "some hosts cannot use their store", true, true},
