@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 )
 
 var errInvalid = errors.New("invalid record")
@@ -45,16 +46,29 @@ func appendCell(data []byte, c Cell) []byte {
 	return append(data, c.Value...)
 }
 
-// parse appends the cells of an encoded record to the empty record r. It accepts only the canonical encoding.
-func parse(r Record, data []byte) (Record, error) {
-	for len(data) > 0 {
+// A summary holds the facts about an encoded record that a read needs.
+type summary struct {
+	live            bool   // it has a value
+	oldestTombstone uint64 // the lowest stamp of one
+}
+
+// inspect checks that data is the canonical encoding of a record. It does not allocate.
+func inspect(data []byte) (summary, error) {
+	s := summary{oldestTombstone: math.MaxUint64}
+	var previous Actor
+	for first := true; len(data) > 0; first = false {
 		c, rest, ok := parseCell(data)
-		if !ok || len(r) > 0 && r[len(r)-1].Actor.compare(c.Actor) >= 0 {
-			return nil, errInvalid
+		if !ok || !first && previous.compare(c.Actor) >= 0 {
+			return s, errInvalid
 		}
-		r, data = append(r, c), rest
+		if c.Value != nil {
+			s.live = true
+		} else {
+			s.oldestTombstone = min(s.oldestTombstone, c.Stamp)
+		}
+		previous, data = c.Actor, rest
 	}
-	return r, nil
+	return s, nil
 }
 
 func parseCell(data []byte) (c Cell, rest []byte, ok bool) {

@@ -34,17 +34,15 @@ func (a Actor) compare(b Actor) int {
 
 // Merge merges an encoded record into r, which then shares its values with data. After an error, r is unchanged.
 func (r *Record) Merge(data []byte) error {
-	if len(*r) == 0 {
-		parsed, err := parse(*r, data)
-		*r = parsed
+	if _, err := inspect(data); err != nil {
 		return err
 	}
-	var few [4]Cell
-	other, err := parse(few[:0], data)
-	for _, c := range other {
+	for len(data) > 0 {
+		var c Cell
+		c, data, _ = parseCell(data)
 		r.add(c)
 	}
-	return err
+	return nil
 }
 
 // add merges a cell into r. The higher count wins, and then the tombstone.
@@ -113,18 +111,14 @@ func (r *Record) Reclaim(horizon uint64) {
 // Reclaimed is like [Record.Reclaim] for an encoded record. It returns data itself if it drops nothing.
 // It also reports whether the record has a value.
 func Reclaimed(data []byte, horizon uint64) (result []byte, live bool, err error) {
-	var few [4]Cell
-	r, err := parse(few[:0], data)
-	if err != nil {
-		return nil, false, err
+	s, err := inspect(data)
+	if err != nil || s.oldestTombstone >= horizon {
+		return data, s.live, err
 	}
-	cells := len(r)
+	var r Record
+	err = r.Merge(data)
 	r.Reclaim(horizon)
-	if len(r) < cells {
-		data = r.Encode()
-	}
-	values, _ := r.Size()
-	return data, values > 0, nil
+	return r.Encode(), s.live, err
 }
 
 // Values returns the values of r, without copying them.
