@@ -6,11 +6,10 @@
 //	node, err := membership.Start(ctx, membership.Config{
 //		ID: "ams-1", Addr: "10.0.0.7:7022", Join: []string{"10.0.0.7:7022", "10.0.0.8:7022"},
 //		Cookie: cookie, // from transport.NewCookie, and the same on all nodes
-//		Logger: slog.Default(),
 //	})
 //	defer node.Close()
 //	server, err := genserver.Start(node.Kernel(), "greeter", initGreeter)
-//	err = node.WaitConverged(ctx) // until it has joined, the node owns every key
+//	err = node.WaitConverged(ctx) // fails if a seed or the cookie is wrong
 //
 //	pool := node.Pool("greeters")
 //	err = pool.Register(ctx) // take a share of the pool's keys

@@ -2,6 +2,7 @@ package membership_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -257,5 +258,43 @@ func TestPoolHealthIgnoresHealthyLoads(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The recipe for a hot key: one server handles 20 calls per second, and the key gets 50.
+func TestShortMailboxesSpreadAHotKey(t *testing.T) {
+	const calls = 1000
+	answered := func(mailbox genserver.Mailbox) (n int) {
+		testenv.Bubble(t, func(t *testing.T) {
+			cluster := clustertest.New(t, 4, func(c *membership.Cluster) (*genserver.Server, error) {
+				return genserver.Start(c.Kernel(), "slow", func(ctx context.Context, s *genserver.Server) error {
+					return errors.Join(serveSlowly("plain", false)(ctx, s), s.SetMailbox(mailbox))
+				})
+			})
+			hot := membership.KeyCall{Key: "hot", Server: "slow", Event: "work", Value: 0, Copies: 3}
+			results := make(chan error, calls)
+			for range calls {
+				go func() {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					_, err := membership.CallKey[bool](ctx, cluster.Node("n1"), hot)
+					results <- err
+				}()
+				<-time.After(time.Second / 50)
+			}
+			for range calls {
+				if <-results == nil {
+					n++
+				}
+			}
+		})
+		return n
+	}
+
+	if n := answered(genserver.Mailbox{Len: 5, Policy: genserver.Reject}); n != calls {
+		t.Errorf("with short mailboxes, %d of %d calls were answered", n, calls)
+	}
+	if n := answered(genserver.Mailbox{}); n > calls*9/10 {
+		t.Errorf("with the default mailbox, %d of %d calls were answered, so the recipe needs none", n, calls)
 	}
 }

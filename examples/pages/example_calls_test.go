@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"log/slog"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -14,12 +13,12 @@ import (
 func Example_callsBetweenNodes() {
 	ctx := context.Background()
 	cookie := transport.NewCookie()
-	ada, err := transport.Start(ctx, transport.Config{ID: "ada", Addr: "127.0.0.1:0", Cookie: cookie, Logger: slog.Default()})
+	ada, err := transport.Start(ctx, transport.Config{ID: "ada", Addr: "127.0.0.1:0", Cookie: cookie})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer ada.Close()
-	bob, err := transport.Start(ctx, transport.Config{ID: "bob", Cookie: cookie, Logger: slog.Default()})
+	bob, err := transport.Start(ctx, transport.Config{ID: "bob", Cookie: cookie})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -40,7 +39,7 @@ func servePool(ctx context.Context, config membership.Config, name string) error
 		return err
 	}
 
-	// Until it has joined, the node owns every key.
+	// With a wrong seed or cookie, this fails, and names the cause.
 	joining, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := node.WaitConverged(joining); err != nil {
@@ -113,9 +112,8 @@ func TestOwnLifecycleRollsOut(t *testing.T) {
 				Addr:   addr,   // such as "10.0.0.7:7022"
 				Join:   seeds,  // may include this node's own address
 				Cookie: cookie, // from transport.NewCookie, and the same on all nodes
-				Logger: slog.Default(),
 			}
-			config.Network, config.Logger = network.Host(id), nil
+			config.Network = network.Host(id)
 			return inBackground(t, func(ctx context.Context) error { return servePool(ctx, config, "images") })
 		}
 		stops := map[string]func(){"a": start("a"), "b": start("b")}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"log/slog"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -21,7 +20,6 @@ func Example_callPool() {
 	start := func(id string, seeds ...string) (*membership.Cluster, *genserver.Server) {
 		node, err := membership.Start(ctx, membership.Config{
 			ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds,
-			Logger: slog.Default(), // reports lost casts, crashed servers and unreachable seeds
 		})
 		if err != nil {
 			log.Fatal(err)

@@ -95,8 +95,8 @@
 //     arrives at the other's host, and Kind.Merge decides.
 //   - A message is given up, and logged, if its reply is lost and it cannot be repeated within
 //     about two minutes.
-//   - A host that leaves or is removed without draining discards the states that it holds. An
-//     evicted host keeps them, and hands them to their owners once it has rejoined.
+//   - A host that leaves or is removed first hands over its states. It discards those that no
+//     other host can take. An evicted host keeps them, and hands them over once it has rejoined.
 //
 // Merges and discarded states are logged and counted in [Stats]. Memory mode suits
 // sessions, rate limits and caches, and never money.

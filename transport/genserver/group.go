@@ -93,8 +93,9 @@ type Group struct {
 	// Backoff delays each restart, so that the children can wait out an outage of a
 	// dependency. The delay doubles with each failure of a child, and starts again at
 	// Backoff.Min once that child has run for 20 seconds, or for Period if that is set. Messages
-	// for the waiting children are queued until their mailboxes are full; see [Block]. The
-	// default, the zero value, restarts them at once.
+	// for the waiting children are queued until their mailboxes are full; see [Block]. After
+	// Stop or Kill of a permanent child, its messages are refused until it has restarted. The
+	// default, the zero value, restarts the children at once.
 	//
 	// When a tree first starts, a child that fails to start fails its supervisor. When a nested
 	// supervisor is restarted, it repeats such starts, and its own start waits for them.

@@ -18,7 +18,7 @@ import (
 // stubsCommand runs the other members. It speaks the gossip protocol, whose packages this module cannot import.
 const stubsCommand = "github.com/clusterluck/clusterluck/membership/internal/stubs"
 
-// largeGoals are limits on the CPU time of one member, in ms.
+// largeGoals limit the CPU time of a member of a large cluster, as multiples of that in a small one.
 type largeGoals struct {
 	calls float64 // per second of calls by key
 	join  float64 // per join of another member
@@ -37,9 +37,13 @@ const joinGap = 20 * time.Millisecond
 // large measures one real node among stubs. It has a process of its own, so that its CPU time is known.
 func (b *bench) large(g largeGoals) report.Work {
 	plan := largePlan{members: 5000, joins: 200, warmUp: 45 * time.Second, sample: 10 * time.Second}
+	small := largePlan{members: 50, joins: 200, warmUp: 2 * time.Second, sample: 3 * time.Second}
 	if b.env.Quick {
 		plan = largePlan{members: 32, joins: 5, warmUp: 100 * time.Millisecond, sample: 100 * time.Millisecond}
+		small = plan
+		small.members = 8
 	}
+	base := fmt.Sprintf("among %d", small.members)
 	name := fmt.Sprintf("one member among %d", plan.members)
 
 	run := func() ([]report.Row, error) {
@@ -49,12 +53,11 @@ func (b *bench) large(g largeGoals) report.Work {
 			return []report.Row{r}, nil
 		}
 
-		var c largeCluster
-		defer c.stop()
-		if err := c.start(plan.members); err != nil {
+		reference, _, err := small.run(b.rounds())
+		if err != nil {
 			return nil, err
 		}
-		s, links, err := c.measure(plan, b.rounds())
+		s, links, err := plan.run(b.rounds())
 		if err != nil {
 			return nil, err
 		}
@@ -62,15 +65,25 @@ func (b *bench) large(g largeGoals) report.Work {
 		row := func(suffix, what string, limit float64) report.Row {
 			r := report.NewRow(name+": "+suffix, "ms")
 			r.Add("ours", "", s.of(ours, what))
-			r.SetOurs(s.of(ours, what))
-			r.Below(limit, float64(r.Ours))
+			r.AtMost(limit, base, s.of(ours, what), reference.of(ours, what))
 			r.Note = fmt.Sprintf("with %d links", links)
 			return r
 		}
 		return []report.Row{row("CPU per second under calls by key", "calls", g.calls), row("CPU for one join", "join", g.join)}, nil
 	}
 	return b.work(name, run,
-		fmt.Sprintf("CPU per second under calls by key: ours <= %g ms", g.calls), fmt.Sprintf("CPU for one join: ours <= %g ms", g.join))
+		fmt.Sprintf("CPU per second under calls by key: ours/%s <= %gx", base, g.calls),
+		fmt.Sprintf("CPU for one join: ours/%s <= %gx", base, g.join))
+}
+
+// run starts a cluster, and measures it as [largeCluster.measure] does.
+func (p largePlan) run(rounds int) (s *samples, links int, err error) {
+	var c largeCluster
+	defer c.stop()
+	if err := c.start(p.members); err != nil {
+		return nil, 0, err
+	}
+	return c.measure(p, rounds)
 }
 
 // A largeCluster is one real node, and a process with all other members.
