@@ -166,7 +166,7 @@ func TestInsertedNodesHaveTheDefaultWeight(t *testing.T) {
 }
 
 // The default weight is a setting of the ring. A node that joins with a different default
-// does not change it.
+// does not change it, and gets the ring's.
 func TestDefaultWeightIsRingSetting(t *testing.T) {
 	layout := clustertest.Config{Node: func(c *membership.Config) {
 		c.Dir, c.Layout.Weight = "", map[string]int{"n1": 4, "n2": 7}[c.ID]
@@ -178,7 +178,7 @@ func TestDefaultWeightIsRingSetting(t *testing.T) {
 		w.meet("n2", "n1")
 		w.ok("insert", w.Node("n2").Insert(w.Context(), node("y", 0)))
 		w.WaitAgree()
-		for id, want := range map[string]int{"n1": 4, "n2": 7, "x": 4, "y": 4} {
+		for id, want := range map[string]int{"n1": 4, "n2": 4, "x": 4, "y": 4} {
 			if got := weight(w.Node("n1"), id); got != want {
 				t.Errorf("%s weighs %d, want %d", id, got, want)
 			}
