@@ -15,7 +15,9 @@ import (
 //
 // A package that names a Kind[S] or a Method[Req, Rep] compiles all the generic code that their methods
 // reach, once for each type and after each edit. So that code only converts, and calls functions without
-// type parameters for the rest.
+// type parameters for the rest. With 20 kinds, a generic host takes over three times the CPU to compile.
+// Behind the conversion, a state is an any that holds a *S, which costs an activation one more allocation.
+// "go test -run CompiledSize ./membership/entity -long" checks the code that one more kind adds.
 
 // eraseKind returns the definition of k, which has its own copy of the list of handlers.
 func eraseKind[S any](k *Kind[S]) *definition {

@@ -3,6 +3,37 @@
 // A [Path] estimates the round-trip time and sizes the receive windows. A [Pacer] limits the
 // chunks that the sender keeps in flight. Both take the time as an argument, and send nothing
 // themselves.
+//
+// A fixed window limits throughput to its size per round trip, so the receiver sizes each window to four
+// times the bytes that it consumes in one. Windows grow up to WindowMax, within a budget. A stream's window
+// shrinks when its reader slows down, and the request window after 8 s without being blocked. Credit cannot
+// be revoked, so a paused reader keeps its window. Once half of a budget is in use, a window may therefore
+// take only a quarter of the bytes that the others have left.
+//
+// Credit bounds memory, but not delay. Large transfers share the connection with small calls, in 16 KiB
+// chunks at the lowest priority, and that priority ends at the socket. The sender therefore paces them. It
+// follows chunks with pings, and keeps in flight what the path delivers in its base round-trip time plus an
+// allowance for queueing, which is half of that time on a long path. A second connection for transfers
+// would double the handshakes and file descriptors, and still share the queue at the bottleneck. A round
+// trip includes the queues of both directions, so opposite transfers compete for one allowance, and one of
+// them may not fill its path.
+//
+// On a very short path the allowance is 500 µs, because a smaller one is lost in scheduling delays. There
+// the processors are the bottleneck, and a large window makes calls wait for the scheduler. While calls
+// share the connection, the amount in flight is therefore limited to 256 KiB, or to the bytes that 2 GB/s
+// delivers in one base round trip if that is more. Up to a round trip of 1 ms, twice the measured rate
+// replaces 2 GB/s if it is lower.
+//
+// The amount in flight shrinks by at most half per round trip, so that a paused process is not mistaken for
+// a slow path. If very late PONGs keep arriving for longer than a pause explains, the bandwidth has
+// collapsed, and the sender stops until the queue has drained.
+//
+// Cost: a body or stream above 256 KiB waits one round trip for its first grant, so send several at once on
+// a long path. After a route gets longer, transfers are slow for up to 20 s. After the bandwidth drops,
+// calls wait for the data that was already in flight. Each further paused reader shrinks the windows of new
+// streams, down to 256 KiB. Calls and casts that fit in a frame are not paced, and a flood of them slows
+// transfers down. On a 10 Gbit/s network with a round trip near 130 µs, the limit for shared connections
+// costs a transfer about a tenth of the bandwidth, and on loopback up to 15%.
 package pace
 
 import (

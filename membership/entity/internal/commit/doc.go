@@ -15,9 +15,31 @@
 //
 // An attempt is in doubt if its caller cannot tell whether it has committed, or still will.
 //
-// A host in store mode also keeps the records of the keys that became dormant last, so that a call to one
-// needs only its write; see [Guessed].
-//
 // Each committer has one lock. Under it, the committer calls only [Alarms] and InMemory.Send. The
 // table calls [Committer.State] under its own lock, so that is taken first.
+//
+// # Cached records
+//
+// A host keeps the records of the keys that became dormant in the last 10 minutes, up to 8 MiB for each
+// kind and 128 KiB for each key. A method call starts from that record, so it needs only the write. If the
+// stored version differs, the write fails, and the call runs again on the stored state. To keep that rare
+// and cheap, the host loads the state instead after a change of the kind's hosts, among separated
+// instances, for messages and alarms, and if Kind.Timeout exceeds 5 s. While the store is down, it reads
+// any key first, even an active one, so that a call fails with ErrStore and the cause instead of an unknown
+// outcome.
+//
+// A host loads every state again after a recall, when a separation ends, and when it leases a message that
+// it has already consumed, which proves that the database has lost commits.
+//
+// # Jobs without a state
+//
+// If a key has no record, and its messages leave no state, alarm or receipt, the commit only changes the
+// queue, and checks that the record is still absent. Deleting the messages' rows makes it take effect once.
+// The check needs no lock: the commit writes nothing that a concurrent creation reads, so it counts as the
+// earlier one. tx.ID() comes from the message, and needs no version. A wrapper or another module's store
+// gets an ordinary commit, because TxStore.Commit guarantees a greater version.
+//
+// The entity then stops, unless it has mail, a watch or an Init. For two minutes, within 8 MiB per kind,
+// the host remembers the key with the IDs of its messages. A late copy thus runs no handler, and a key that
+// returns stays active until Idle.
 package commit

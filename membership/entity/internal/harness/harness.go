@@ -1,5 +1,11 @@
 // Package harness connects package entitytest to the hosts that it starts. The [Hooks] travel in
-// the context of entity.Start, so they are not part of any exported API.
+// the context of entity.Start, so they are not part of any exported API. A host without hooks runs none of
+// their code.
+//
+// Handlers read the fake clock of a synctest bubble, which can only advance by running every timer on the
+// way. To skip idle time, the kit therefore closes the hosts and suspends the node, and starts the hosts
+// again before the next row of the queue is due. A new periodic timer must end with its host, or wait at
+// the node's gate. TestCostDependsOnAlarmsAndNotOnTime fails otherwise.
 package harness
 
 import (

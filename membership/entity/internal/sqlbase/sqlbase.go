@@ -1,4 +1,3 @@
-// Package sqlbase holds the rules and the code that the stores of this module share.
 package sqlbase
 
 import (
