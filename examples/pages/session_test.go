@@ -4,6 +4,7 @@ package pages_test
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
@@ -95,6 +96,8 @@ func (s *session) runLines(lines []string) string {
 			must(s.t, os.Mkdir(filepath.Join(s.dir, words[1]), 0o755))
 		case words[0] == "cd":
 			s.dir = filepath.Join(s.dir, words[1])
+		case line == "head -c 24 /dev/urandom | base64 >token":
+			must(s.t, os.WriteFile(filepath.Join(s.dir, "token"), []byte(rand.Text()+"\n"), 0o600))
 		case words[0] == "curl":
 			out.WriteString(s.curl(words[1:]))
 		case words[0] == "sleep": // runBlock polls instead

@@ -14,6 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -75,6 +76,8 @@ func handler(node *membership.Cluster) http.Handler {
 
 func main() {
 	config := membership.Config{ID: fmt.Sprint(os.Getpid()), Addr: "127.0.0.1:0", Insecure: true}
+	// Warnings would report the insecure mode, and the counts that Ctrl-C discards.
+	config.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	flag.Func("join", "seed `address`", func(s string) error { config.Join = []string{s}; return nil })
 	flag.Parse()
 	addrs := flag.Args()
