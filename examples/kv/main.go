@@ -1,73 +1,70 @@
-// Command kv is a Dynamo-style replicated key-value store that combines the hash ring,
-// vector clocks, servers and cluster membership.
+// Command kv is a durable, replicated key-value store with an HTTP interface:
 //
-//	go run ./examples/kv         # a demonstration, with four nodes in one process
-//	go run ./examples/kv serve   # one node, configured by the environment
+//	go run ./examples/kv
+//	curl -X PUT -d milk 127.0.0.1:7080/keys/cart
+//	curl 127.0.0.1:7080/keys/cart
 //
-// The guide docs/how-to/replicate-data.md explains the program, its guarantee and its limits,
-// and shows how to run it. Read the files in this order:
-//
-//   - client.go reads from and writes to a quorum of a key's replicas.
-//   - store.go is the replica that each node runs, and disk.go makes its writes durable.
-//   - fence.go, fill.go and follow.go have the four rules by which the data follows the ring.
-//   - transfer.go copies ranges of keys, for a fill and for anti-entropy.
-//   - routes.go is the HTTP interface.
-//   - ledger_test.go checks the guarantee through changes of the ring and faults.
+// That runs a single node, with its data in the directory kv-data. The guide
+// docs/how-to/replicate-data.md starts a cluster. The routes have no access control.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"log"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated"
+	"github.com/clusterluck/clusterluck/membership/replicated/boltstore"
 	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/observe"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
-}
-
-// run implements main, and returns the exit code.
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	var err error
-	switch {
-	case len(args) == 0:
-		err = demonstrate(ctx, stdout, onLoopback())
-	case len(args) == 1 && args[0] == "serve":
-		err = serve(ctx)
-	default:
-		fmt.Fprintln(stderr, "usage: kv [serve]")
-		return 2
+	defer stop()
+	config, err := service.FromEnv()
+	if err == nil {
+		err = run(ctx, config)
 	}
 	if err != nil {
-		fmt.Fprintln(stderr, "kv:", err)
-		return 1
+		log.Fatal(err)
 	}
-	return 0
 }
 
-// serve runs one node until ctx ends.
-func serve(ctx context.Context) error {
-	config, err := service.FromEnv()
-	switch {
-	case err != nil:
-		return err
-	case config.Node.Dir == "":
+func run(ctx context.Context, config service.Config) error {
+	// Only a trial creates its own store. A member that has lost its disk would create a second one.
+	trial := config.Node.Dir == "" && len(config.Node.Join) == 0
+	if trial {
+		config.Node.Dir = "kv-data"
+	}
+	if config.Node.Dir == "" {
 		return errors.New("no directory for the data: set CLUSTERLUCK_DATA_DIR")
-	case config.Leave || config.Node.Eviction.After > 0:
-		return errors.New("CLUSTERLUCK_LEAVE_ON_EXIT and CLUSTERLUCK_EVICT_AFTER change the ring before it has settled: unset them")
+	}
+	if _, err := os.Stat(filepath.Join(config.Node.Dir, "keys")); err == nil {
+		return fmt.Errorf("%s holds the keys of an earlier version of this example: choose another directory", config.Node.Dir)
 	}
 
-	s := &store{disk: disk{config.Node.Dir, (*os.File).Sync}}
-	config.Node.Layout.Copies = copies // for clusterluck plan
-	config.Servers = map[string]func(context.Context, *genserver.Server) error{"kv": s.init}
-	config.Handler = routes
+	storage, err := boltstore.Open(config.Node.Dir)
+	if err != nil {
+		return err
+	}
+	defer storage.Close()
+	store := replicated.New(storage)
+	config.Servers = map[string]func(context.Context, *genserver.Server) error{"kv": store.Init}
+	config.Handler, config.Metrics = api{store}.routes, observe.Handler
+	if trial {
+		config.OnReady = func(*membership.Cluster) {
+			if err := store.Create(ctx, 1); err != nil {
+				log.Print(err)
+			}
+		}
+	}
 	return service.Run(ctx, config)
 }

@@ -1,118 +1,67 @@
 package main
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/vectorclock"
+	"github.com/clusterluck/clusterluck/membership/replicated"
 )
 
-// maxKey limits the length of a key, in bytes.
-const maxKey = 1024
+type api struct{ store *replicated.Store }
 
-// routes returns the HTTP interface of the store. It has no access control.
-func routes(node *membership.Cluster) http.Handler {
-	a, mux := api{node}, http.NewServeMux()
-	mux.HandleFunc("GET /keys/{key}", checkKey(a.handleGet))
-	mux.HandleFunc("PUT /keys/{key}", checkKey(a.handlePut))
-	mux.HandleFunc("DELETE /keys/{key}", checkKey(func(w http.ResponseWriter, r *http.Request) { a.write(w, r, "") }))
-	mux.HandleFunc("GET /settled", a.handleSettled)
+func (a api) routes(*membership.Cluster) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /keys/{key}", a.get)
+	mux.HandleFunc("PUT /keys/{key}", a.put)
+	mux.HandleFunc("DELETE /keys/{key}", a.delete)
 	return mux
 }
 
-type api struct{ node *membership.Cluster }
-
-// checkKey rejects a request whose key is invalid.
-func checkKey(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if key := r.PathValue("key"); len(key) > maxKey || !utf8.ValidString(key) {
-			http.Error(w, fmt.Sprintf("invalid key: want at most %d bytes of UTF-8", maxKey), http.StatusBadRequest)
-			return
-		}
-		next(w, r)
+func (a api) get(w http.ResponseWriter, r *http.Request) {
+	values, version, err := a.store.Get(r.Context(), r.PathValue("key"))
+	texts := []string{}
+	for _, value := range values {
+		texts = append(texts, string(value))
 	}
+	reply(w, map[string]any{"values": texts, "version": version}, err)
 }
 
-// handleGet replies with the concurrent values of a key, and the context by which a write replaces them.
-func (a api) handleGet(w http.ResponseWriter, r *http.Request) {
-	state, err := get(r.Context(), a.node, r.PathValue("key"))
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	seen, err := state.Context().MarshalBinary()
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
-	reply(w, http.StatusOK, map[string]any{"values": valuesOf(state), "context": base64.RawURLEncoding.EncodeToString(seen)})
-}
-
-func (a api) handlePut(w http.ResponseWriter, r *http.Request) {
-	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSize))
-	switch {
-	case errors.As(err, new(*http.MaxBytesError)):
-		http.Error(w, errLarge.Error(), http.StatusRequestEntityTooLarge)
-	case err != nil || len(value) == 0 || !utf8.Valid(value):
-		http.Error(w, "invalid value: want a body of UTF-8 that is not empty", http.StatusBadRequest)
+// put replaces the values that the parameter version names, or all of them if it is absent.
+func (a api) put(w http.ResponseWriter, r *http.Request) {
+	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, replicated.MaxSize))
+	switch query := r.URL.Query(); {
+	case err != nil || !utf8.Valid(value):
+		http.Error(w, "invalid value: want at most 1 MiB of UTF-8", http.StatusBadRequest)
+	case query.Has("version"):
+		version, err := a.store.Put(r.Context(), r.PathValue("key"), replicated.Version(query.Get("version")), value)
+		reply(w, map[string]any{"version": version}, err)
 	default:
-		a.write(w, r, string(value))
+		reply(w, nil, a.store.Set(r.Context(), r.PathValue("key"), value))
 	}
 }
 
-// write replaces the values that the parameter context covers. Without one, it replaces none.
-func (a api) write(w http.ResponseWriter, r *http.Request, value string) {
-	var seen vectorclock.Clock
-	data, err := base64.RawURLEncoding.DecodeString(r.URL.Query().Get("context"))
-	if err == nil && len(data) > 0 {
-		err = seen.UnmarshalBinary(data)
+func (a api) delete(w http.ResponseWriter, r *http.Request) {
+	if query := r.URL.Query(); query.Has("version") {
+		reply(w, nil, a.store.Delete(r.Context(), r.PathValue("key"), replicated.Version(query.Get("version"))))
+	} else {
+		reply(w, nil, a.store.Clear(r.Context(), r.PathValue("key")))
 	}
-	if err != nil || value == "" && len(data) == 0 {
-		http.Error(w, "invalid context: want the one that GET has returned", http.StatusBadRequest)
-		return
-	}
+}
 
-	switch err := put(r.Context(), a.node, r.PathValue("key"), value, seen); {
-	case errors.Is(err, errLarge):
-		http.Error(w, errLarge.Error(), http.StatusRequestEntityTooLarge)
+func reply(w http.ResponseWriter, body map[string]any, err error) {
+	switch {
+	case errors.Is(err, replicated.ErrLimit), errors.Is(err, replicated.ErrVersion):
+		http.Error(w, err.Error(), http.StatusBadRequest)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	default:
+	case body == nil:
 		w.WriteHeader(http.StatusNoContent)
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(body) // it fails only if the client has gone
 	}
-}
-
-// handleSettled reports whether every member has its data for this node's ring.
-func (a api) handleSettled(w http.ResponseWriter, r *http.Request) {
-	ring := a.node.Ring()
-	status, waiting := http.StatusOK, unfilled(r.Context(), a.node, ring)
-	if len(waiting) > 0 {
-		status = http.StatusServiceUnavailable
-	}
-	reply(w, status, map[string]any{"members": membersOf(ring), "waiting": waiting})
-}
-
-// valuesOf returns the distinct values of a key in order, without tombstones.
-func valuesOf(state versions) []string {
-	values := []string{}
-	for _, v := range state.Values() {
-		if v != "" {
-			values = append(values, v)
-		}
-	}
-	slices.Sort(values)
-	return slices.Compact(values)
-}
-
-func reply(w http.ResponseWriter, status int, body any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the client has gone
 }
