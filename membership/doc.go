@@ -73,7 +73,7 @@
 // This package assigns keys to nodes. Package entity builds on it to keep state at each
 // key's owner, and moves that state when nodes join, drain or change weight. For data that
 // you keep elsewhere, pass the snapshots from [Cluster.RingChanges] to [hashring.Diff] to
-// find the keys that changed owner. Nothing is replicated; [Replicate data] shows how to do that.
+// find the keys that changed owner. Package replicated keeps each key on several nodes; see [Replicate data].
 //
 // # Persistent state
 //

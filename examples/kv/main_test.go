@@ -13,12 +13,15 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/replicated"
 	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
+
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 type result struct {
 	status  int

@@ -43,11 +43,11 @@ func TestCartSurvivesACrash(t *testing.T) {
 func TestReadmeReplicatedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, store := t.Context(), replicatedtest.New(t, 3).Store("n1")
-		if err := store.Set(ctx, "cart", []byte("milk")); err != nil { // returns once two of three replicas have it on disk
+		if err := store.Set(ctx, "cart", []byte("milk")); err != nil { // two of three replicas have it on disk
 			log.Fatal(err)
 		}
-		values, _, err := store.Get(ctx, "cart") // on any member; concurrent writes leave several values
-		if err != nil || len(values) != 1 {
+		values, version, err := store.Get(ctx, "cart") // on any member; concurrent writes leave several values
+		if err != nil || len(values) != 1 || version == "" {
 			t.Fatalf("got %q, %v", values, err)
 		}
 	})
