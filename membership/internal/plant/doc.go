@@ -3,7 +3,7 @@
 //
 // Each bug is a set of source patches. This command applies one bug at a time with
 // "go test -overlay", and runs the checks that must find it: the simulator, the model
-// checker or the failure detector's property tests.
+// checker, the failure detector's property tests or those of package replicated.
 //
 //	go test -v -tags inject ./membership/internal/plant
 //

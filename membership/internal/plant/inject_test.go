@@ -68,6 +68,12 @@ func (c check) run(overlay string) (output string, err error) {
 	args := []string{"test", "-overlay", overlay, "-tags=planted", "-vet=off", "-count=1", "-v", "-run", pattern, "../" + c.dir}
 	out, err := exec.Command("go", append(args, c.flags...)...).CombinedOutput()
 	output = string(out)
+	if c.name == storeTests {
+		if !strings.Contains(output, "--- FAIL: "+c.test+" ") {
+			return output, fmt.Errorf("%s did not fail", c.test)
+		}
+		return output, nil
+	}
 	if err != nil {
 		return output, err
 	}

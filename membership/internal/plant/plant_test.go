@@ -20,7 +20,8 @@ type bug struct {
 // new, $0 stands for old.
 type patch struct{ file, old, new string }
 
-// A check is a test that is built only with the tag "planted", and passes if it finds a bug.
+// A check is a test that is built only with the tag "planted", and passes if it finds a bug. Those of
+// [storeTest] are ordinary tests instead.
 type check struct {
 	name  string // in the counts of RELIABILITY.md
 	dir   string // below membership/internal
@@ -49,6 +50,13 @@ func scenario(name string) check {
 
 func stress(name string) check {
 	return check{"stress-runs", "sim", "TestPlantedBugBreaksStress/" + name, nil}
+}
+
+const storeTests = "store-tests"
+
+// storeTest returns a test of package replicated, which fails if it finds a bug.
+func storeTest(name string, flags ...string) []check {
+	return []check{{storeTests, "../replicated", name, flags}}
 }
 
 func TestPatchesApply(t *testing.T) {
