@@ -171,8 +171,8 @@ func ExampleRing_Update() {
 	// true
 }
 
-// AppendOwners returns the replicas of a key, starting with its owner. When the owner
-// is removed, the next replica becomes the owner.
+// AppendOwners lists a key's nodes in the order of the circle, so the second becomes the owner
+// when the first is removed. It ignores zones; choose replicas with AppendZoneOwners.
 func ExampleRing_AppendOwners() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "ams-1"}, hashring.Node{ID: "fra-1"}, hashring.Node{ID: "nyc-1"})
 	if err != nil {
