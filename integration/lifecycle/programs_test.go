@@ -62,10 +62,11 @@ func TestStopsOfGeneratedPrograms(t *testing.T) {
 }
 
 // checkShare checks that a count among n programs agrees with a share, within two standard deviations.
+// The limit is rounded up, because a small sample can have one such program at any share.
 func checkShare(t *testing.T, what string, count, n int, share float64) {
 	t.Helper()
 	t.Logf("%d of %d programs %s", count, n, what)
-	if expected := share * float64(n); float64(count) > expected+2*math.Sqrt(expected) {
+	if expected := share * float64(n); float64(count) > math.Ceil(expected+2*math.Sqrt(expected)) {
 		t.Errorf("that exceeds a share of %.1f%%", 100*share)
 	}
 }
