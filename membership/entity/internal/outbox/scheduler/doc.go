@@ -56,22 +56,63 @@
 //
 // # Holds
 //
-// A running row holds its key against other hosts. If two hosts ran handlers of one key at once, one commit would
-// fail, and that handler would repeat its external effects. A look is one read of all hosts' leases. A host looks
-// only while the placement does not settle who runs a key, and leaves the rows of a held key in the table.
+// A running row holds its key against other hosts. If two hosts ran handlers of one key at once, one commit
+// would fail, and that handler would repeat its external effects. A look is one read of the kind's leases.
+// A host looks only while the ring does not settle who runs a key, so connected hosts send no statement for
+// it between moves. A look that fails ends no hold, and admits nothing. But like a lease, a hold only saves
+// work, so after 10 s of failures the host proceeds, and the commit decides.
 //
-// After a move, the new owner gives the previous one a moment to learn of it, and looks. It looks again every 250 ms
-// while a row waits. It does not wait for a host that is down. Its deliveries then load their states again. Calls
-// never wait. A message that was sent in memory mode waits too. It has no row, so its host announces its hold in
-// notices; see [Scheduler.AnnounceHold].
+// After a move, the new owner gives the previous one 250 ms to learn of it, and looks. It leaves the rows
+// of a held key in the table, and looks again every 250 ms while one waits. A message that was sent in the
+// 2 s before the move holds its key too, because it may be running without a lease. The next delivery to
+// each key loads the state again. Calls never wait, so an update of a key that has just moved repeats the
+// key's running handler. Keys that come from a host that is down do not wait either. A message that was
+// sent in memory mode is turned back while its key is held, and its sender repeats it. It has no row, so if
+// its key moves while it runs, the previous owner sends the new one a notice every 50 ms. Each holds the
+// key for 500 ms. Among separated instances, such a message counts as an update.
 //
-// Separated instances each own every key. They lease every message, look after each lease, and return the rows of
-// held keys. Before the handler, the entity loads its state and changes the version, so an update that another
-// instance has admitted loses instead of the delivery. Later updates see the hold, and are refused for now; see
-// [Scheduler.AdmitUpdate]. So that they do not starve, an instance runs a key's rows only for a turn of one row or one
-// second, whichever is longer. Then the key rests: the instances lease none of its rows for a moment.
+// Each further move restarts the 250 ms, so a key can leave a host and return between two looks. The host
+// therefore keeps up to 16 placements since its last look, and treats the key as moved if it had another
+// owner in any of them. It misses a placement that gossip has skipped, or that has lasted only while the
+// host was reading the queue.
 //
-// Like leases, holds only save work. A look that fails changes no hold, until looks have failed for a lease's term.
+// Separated instances each own every key, and take turns at it:
+//
+//  1. An instance leases every message, and then looks. It returns the rows of held keys. Of two instances
+//     that lease rows of one key, at least one sees the other.
+//  2. Before the handler, it loads the state and writes it again. An update that another instance has
+//     already admitted then fails its commit, instead of failing that of the handler. A key without a state
+//     is not written, so its job can lose to the call that creates it.
+//  3. An update reads the record, unless it can join the commits of another. It then looks at its own key,
+//     if the version has changed or the last look is 50 ms old. While the key is held, the host turns the
+//     call back, and the caller repeats it, oldest call first, and one that has lost a slow run last. If
+//     the call times out, its error names the hold. Views, timers and operators do not wait.
+//  4. After one row or one second, whichever is longer, the key rests for 250 ms plus the time of four
+//     statements, and the calls get their turn. A leased row that has not started by then is returned,
+//     unless it is the turn's first message or first alarm. Once two turns in a row have followed without a
+//     rest, calls stop waiting. A newcomer counts none for 7 s.
+//  5. If an update runs for half of that rest, its instance leases the key's next row at once. The row
+//     waits behind the update, and keeps the other instances' rows from failing its commit. If another
+//     instance gets that lease, the calls behind the update wait for the next rest.
+//  6. A row that cannot run holds no key for long. An instance leases it only shortly before MaxRate allows
+//     a start, and returns it after waiting 2 s for a slot.
+//
+// An instance counts as separated from its registration until it has joined the ring. The others notice a
+// newcomer within 6 s. Until then, the sole host of a kind takes no turns. If it has declared that it has
+// no network, the newcomer starts no job for those 6 s. A lease stops holding its key in the last third of
+// its 10 s, which a live holder never reaches. A dead instance therefore holds its keys for up to 8 s.
+//
+// An erase or a drop may be unable to reach an instance that has taken one of its rows. It then recalls the
+// kind's rows: it changes the version of the record that holds the kind's pause, and returns a second
+// later. An instance reads that record at most a second before each handler. If the version has changed, it
+// doubts its states, returns its unstarted rows, and for 5 s runs no message without a lease. The commit of
+// an alarm's batch would write a dropped row again, so a drop through the store also changes the key's
+// version, which fails that commit.
+//
+// No index has the status, but the microseconds of every lease's due time hold a mark. A look therefore seeks
+// the index on that time once for each of the next 20 seconds, and reads no alarm or delayed message, however
+// many are about to be due. The adapter pages through Upcoming, and skips to the next mark after each full
+// page. A store without leases, or one that ignores QueueChange.Mark, has no holds.
 //
 // # Concurrency
 //
