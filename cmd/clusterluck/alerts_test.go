@@ -34,6 +34,8 @@ func TestPromtoolAlertRules(t *testing.T) {
 		members   = `clusterluck_pool_members{job="p",instance="a",pool="mail"}`
 		empty     = `clusterluck_pool_failing{job="p",instance="a",pool="mail"}`
 		panics    = `clusterluck_server_crashes_total{job="p",instance="a",server="s"}`
+		settling  = `clusterluck_replicated_settling{job="p",instance="a",store="kv"}`
+		noQuorum  = `clusterluck_replicated_no_quorum{job="p",instance="a",store="kv"}`
 		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
@@ -104,6 +106,10 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"some writes keep failing", series{failing: "0x60", errs: "0x20 0+3x39"}, "EntityStoreErrors", "p"},
 		{"the store's clock is behind", series{`clusterluck_entity_store_clock_offset_seconds{job="p",instance="a",kind="cart"}`: "0x20 -45x39"}, "EntityStoreClockDiffers", "p"},
 		{"a state is unreadable", series{`clusterluck_entity_bad_states_total{job="p",instance="a",kind="cart"}`: "0x20 1x39"}, "EntityStatesUnreadable", "p"},
+		{"replicated keys lack a quorum", series{noQuorum: "0x20 1x5 0x33"}, "ReplicatedStoreStuck", "p"},
+		{"a quorum returns with a restart", series{noQuorum: "0x20 1 0x38"}, "", ""},
+		{"a store's handoff waits", series{settling: "0x10 1x49"}, "ReplicatedStoreStuck", "p"},
+		{"a new node copies its keys", series{settling: "_x20 1x15 0x23"}, "", ""},
 		{"a few calls are canceled", series{server: "0x60", expired: "0+2x60"}, "", ""},
 		{"a server cannot keep up", series{server: "0x60", expired: "0+600x60"}, "CallsExpiring", "p"},
 		{"the default job was never scraped", series{`up{job="clusterluck",instance="a"}`: "0x60"}, "Unseen", "clusterluck"},

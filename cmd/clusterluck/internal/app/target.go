@@ -217,8 +217,13 @@ const DrainTimeout = time.Minute
 // DrainContext returns the context for a request that may drain entities, in place of the one from
 // [Env.Ask]. Call it once the node has replied, so that a hung node is still reported quickly.
 func (e *Env) DrainContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return e.ContextWithDefault(ctx, DrainTimeout)
+}
+
+// ContextWithDefault is like [Env.DrainContext], with another default of --timeout.
+func (e *Env) ContextWithDefault(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if e.Finder.Origins["timeout"] == settings.FromDefault {
-		e.Target.Timeout = DrainTimeout
+		e.Target.Timeout = timeout
 	}
 	return context.WithTimeout(ctx, e.Target.Timeout)
 }

@@ -65,6 +65,13 @@ var problems = []problem{
 	{severity: repairable, phrase: "some pools are empty", found: diagnosed("empty-pool")},
 	{severity: repairable, phrase: "some servers are not running", found: diagnosed("dead-server")},
 	{severity: degrading, phrase: "some hosts cannot use their store", found: diagnosed("store-fault")},
+	{severity: repairable, phrase: "a store was never created", found: diagnosed("replicated-absent")},
+	{severity: repairable, phrase: "two stores have one name", found: diagnosed("replicated-twice")},
+	{severity: repairable, phrase: "some keys have no quorum", found: diagnosed("replicated-no-quorum")},
+	listing(repairable, "cannot use their storage", func(r *checkReply) []string { return r.NodesWith("replicated-storage") }),
+	listing(repairable, "stale data", func(r *checkReply) []string { return r.NodesWith("replicated-stale") }),
+	listing(mentioned, "missing replicas", func(r *checkReply) []string { return r.NodesWith("replicated-missing") }),
+	{severity: mentioned, phrase: "a store has an unfinished handoff", found: diagnosed("replicated-handoff")},
 	{
 		severity: stuck, phrase: "some messages or alarms are parked", found: diagnosed("parked"),
 		exit: "messages or alarms are parked",

@@ -231,7 +231,7 @@ func (s statusReply) sentence() string {
 		if s.Ring != "" {
 			where = " in " + ring
 		}
-		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, strings.Join(slices.Concat([]string{s.Why}, s.MemberFailures(), s.PoolFailures()), "; "))
+		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, strings.Join(slices.Concat([]string{s.Why}, s.MemberFailures(), s.PoolFailures(), s.StoreProblems()), "; "))
 	}
 	var quiet []string // "down: d, e"
 	silent := make(map[string]bool)
@@ -279,7 +279,7 @@ func (s statusReply) sentence() string {
 	if len(s.Paused) > 0 {
 		parts = append(parts, "paused kinds: "+report.List(s.Paused))
 	}
-	parts = slices.Concat(parts, s.StoreFaults, s.PoolFailures())
+	parts = slices.Concat(parts, s.StoreFaults, s.PoolFailures(), s.StoreProblems())
 	return strings.Join(parts, "; ")
 }
 

@@ -18,9 +18,10 @@ import (
 // drainHelp ends the help of the commands that take nodes out of the ring.
 const drainHelp = `
 
-A running node first leaves its pools, and hands its entities to the other hosts. If states would be
-lost, or the handoff does not finish in time, the command names them, changes nothing and exits 1.
---timeout defaults to 1m for this step.`
+A running node first leaves its pools, and hands its entities and replicated keys to the others. If
+states would be lost, or the handoff does not finish in time, the command names them, changes nothing
+and exits 1. --timeout defaults to 1m for this step, or to 1h if there is a replicated store, whose
+progress goes to stderr.`
 
 // discardFlag adds --discard. A setting for all commands, such as an environment variable, does
 // not set it.

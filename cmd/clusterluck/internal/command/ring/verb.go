@@ -52,7 +52,7 @@ type request struct {
 	note   func(format string, args ...any)
 
 	discard  bool
-	draining func() (context.Context, context.CancelFunc) // see [app.Env.DrainContext]
+	draining func() (context.Context, func(), error) // see [departureContext]
 }
 
 // A reply is the JSON output of a verb.
@@ -117,8 +117,8 @@ func newVerb(e *app.Env, v verb) *cobra.Command {
 					return err
 				}
 			}
-			r.draining = func() (context.Context, context.CancelFunc) { return e.DrainContext(cmd.Context()) }
 			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				r.draining = func() (context.Context, func(), error) { return departureContext(cmd.Context(), ctx, e, c.Operator) }
 				data, err := v.do(ctx, c, &r)
 				return writeReply(e, format, data, explainRisk(err))
 			})

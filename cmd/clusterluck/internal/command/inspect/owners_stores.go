@@ -1,0 +1,53 @@
+package inspect
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/preview"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// addStores sets the field Stores of places. While a store is settling, that takes a call for each key.
+func addStores(ctx context.Context, e *app.Env, ring *hashring.Snapshot, stores []preview.Store, places []keyOwners) error {
+	locate := func(ctx context.Context, c *client.Client) (err error) {
+		for i, p := range places {
+			places[i].Stores, err = preview.Locate(ring, stores, p.Key, func(store string) (preview.Location, error) {
+				ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+				defer cancel()
+				return genserver.Call[preview.Location](ctx, c.Operator.Kernel, store+"@"+c.Node, preview.OwnersEvent, p.Key)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	switch {
+	case len(stores) == 0:
+		return nil
+	case slices.ContainsFunc(stores, func(s preview.Store) bool { return s.Settling }):
+		return e.AskUntimed(ctx, locate)
+	}
+	return locate(ctx, nil)
+}
+
+// storesCell returns a key's replicas by store, as in "kv: a, b, c (moving to a, b, d)".
+func storesCell(stores map[string]preview.Location) string {
+	join := func(ids []string) string { return cli.Line(strings.Join(ids, ", ")) }
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(stores)) {
+		part := cli.Line(name) + ": " + join(stores[name].Replicas)
+		if next := stores[name].Next; len(next) > 0 {
+			part += " (moving to " + join(next) + ")"
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,238 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/preview"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A testStorage is a replicated.Storage in memory, whose writes can block or fail.
+type testStorage struct {
+	hung    atomic.Bool // all writes wait
+	holding atomic.Bool // writes of records wait, so that a handoff cannot finish
+	broken  atomic.Bool
+
+	mu     sync.Mutex
+	values map[string][]byte
+}
+
+func (s *testStorage) Scan(from []byte, yield func(key, value []byte) bool) error {
+	s.mu.Lock()
+	values := maps.Clone(s.values)
+	s.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if key >= string(from) && !yield([]byte(key), values[key]) {
+			break
+		}
+	}
+	return nil
+}
+
+func (s *testStorage) Write(batch map[string][]byte) error {
+	records := slices.ContainsFunc(slices.Collect(maps.Keys(batch)), func(key string) bool { return key[0] == 'r' })
+	for s.hung.Load() || records && s.holding.Load() {
+		<-time.After(50 * time.Millisecond)
+	}
+	if s.broken.Load() {
+		return errors.New("disk full")
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.Copy(s.values, batch)
+	maps.DeleteFunc(s.values, func(_ string, value []byte) bool { return value == nil })
+	return nil
+}
+
+// A testStore is the store kv on one node.
+type testStore struct {
+	*replicated.Store
+	*testStorage
+}
+
+func startStores(t *testing.T, nodes ...*membership.Cluster) (stores []testStore) {
+	t.Helper()
+	for _, n := range nodes {
+		storage := &testStorage{values: make(map[string][]byte)}
+		store := replicated.New(storage)
+		server := testenv.Must(genserver.Start(n.Kernel(), "kv", store.Init))
+		t.Cleanup(func() {
+			storage.hung.Store(false)
+			storage.holding.Store(false)
+			_ = server.Stop(context.Background())
+		})
+		stores = append(stores, testStore{store, storage})
+	}
+	return stores
+}
+
+// storeRing starts a ring whose store has some keys.
+func storeRing(t *testing.T, copies int, ids ...string) ([]*membership.Cluster, []testStore) {
+	t.Helper()
+	nodes := formRing(t, ids...)
+	stores := startStores(t, nodes...)
+	script(t, nodes[0], cli.ExitOK, fmt.Sprint("call kv create ", copies, "\nwait --settled"), "the data has settled")
+	for i := range 20 {
+		if err := stores[0].Set(t.Context(), fmt.Sprint(i), []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return nodes, stores
+}
+
+// joinHeld adds a node that cannot finish copying its keys.
+func joinHeld(t *testing.T, id string, seed *membership.Cluster) testStore {
+	t.Helper()
+	n := node(t, id)
+	store := startStores(t, n)[0]
+	store.holding.Store(true)
+	if err := n.Meet(t.Context(), seed.Addr()); err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+func TestToolsShowTheHandoffOfAStore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c")
+		a := nodes[0]
+		script(t, a, cli.ExitOK, "check --restart b", "b can restart now")
+		script(t, a, cli.ExitOK, "entities\nentity kinds", "a hosts no entities", "no member hosts entities")
+
+		d := joinHeld(t, "d", a)
+		elapse(4 * time.Second)
+		const handoff = "store kv has an unfinished handoff: "
+		script(t, a, cli.ExitTimeout, "wait --settled --timeout 1s", handoff, "d is at ", "it waits for d")
+		script(t, a, cli.ExitOK, "status", handoff, "it waits for d")
+		script(t, a, cli.ExitOK, "check", handoff, "it waits for d")
+		script(t, a, cli.ExitDegraded, "check --restart b", handoff)
+		script(t, a, cli.ExitOK, "owners 0 1 2 3 4 5", "(moving to ")
+		for key, location := range locations(t, a) {
+			if slices.Contains(location.Replicas, "d") {
+				t.Errorf("key %s: d is named as a replica before it has the key", key)
+			}
+		}
+
+		time.AfterFunc(3*time.Second, func() { d.holding.Store(false) })
+		script(t, a, cli.ExitOK, "wait --settled", handoff, "the data has settled")
+		script(t, a, cli.ExitOK, "check --restart b", "b can restart now")
+	})
+}
+
+// locations returns the replicas that owners names for some keys.
+func locations(t *testing.T, n *membership.Cluster) map[string]preview.Location {
+	t.Helper()
+	stdout, stderr, _ := command(t, "", append(to(n), strings.Fields("owners -o json 0 1 2 3 4 5")...)...)
+	var places []struct {
+		Key    string
+		Stores map[string]preview.Location
+	}
+	if err := json.Unmarshal([]byte(stdout), &places); err != nil {
+		t.Fatal(err, stderr)
+	}
+	found := make(map[string]preview.Location)
+	for _, p := range places {
+		found[p.Key] = p.Stores["kv"]
+	}
+	return found
+}
+
+func TestOwnersAndPlanUseTheCopiesOfTheStore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 4, "a", "b", "c", "d", "e")
+		for key, got := range locations(t, nodes[0]) {
+			want := testenv.Must(genserver.Call[preview.Location](t.Context(), nodes[0].Kernel(), "kv", preview.OwnersEvent, key))
+			if !slices.Equal(got.Replicas, want.Replicas) || len(got.Replicas) != 4 {
+				t.Errorf("key %s: got %v, want %v", key, got, want)
+			}
+		}
+		stdout, _, _ := command(t, "plan remove e", to(nodes[0])...)
+		if !strings.Contains(stdout, "With 4 replicas of each key") || strings.Contains(stdout, "ENTITY KIND") {
+			t.Errorf("plan prints:\n%s", stdout)
+		}
+	})
+}
+
+func TestDepartureWaitsForASlowStore(t *testing.T) {
+	for _, tt := range []struct {
+		at    int
+		lines string
+	}{{3, "leave"}, {0, "remove d"}, {0, "plan remove d\ncommit --yes"}} {
+		t.Run(tt.lines, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				nodes, stores := storeRing(t, 3, "a", "b", "c", "d")
+				stores[1].holding.Store(true)
+				time.AfterFunc(5*time.Second, func() { stores[1].holding.Store(false) })
+				script(t, nodes[tt.at], cli.ExitOK, tt.lines, "store kv has an unfinished handoff", "it waits for b")
+				script(t, nodes[0], cli.ExitOK, "wait --settled")
+				script(t, nodes[0], cli.ExitFailed, "remove c", "add a node first")
+			})
+		})
+	}
+}
+
+func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
+	t.Run("never created", func(t *testing.T) {
+		simulate(t, func(t *testing.T) {
+			nodes := formRing(t, "a", "b")
+			startStores(t, nodes...)
+			elapse(3 * time.Second)
+			script(t, nodes[0], cli.ExitDegraded, "check", "a store was never created", "clusterluck call kv create 3")
+			script(t, nodes[0], cli.ExitOK, "check --restart b")
+		})
+	})
+	t.Run("two stores", func(t *testing.T) {
+		simulate(t, func(t *testing.T) {
+			left, _ := storeRing(t, 1, "a", "b")
+			right, _ := storeRing(t, 1, "c", "d")
+			script(t, left[0], cli.ExitDegraded, "check --restart b", "b has the only copy of its keys in store kv")
+			script(t, left[0], cli.ExitOK, "meet "+right[0].Addr()+"\nwait --nodes 4 --agree")
+			script(t, left[0], cli.ExitDegraded, "check", "two stores have one name", "one is on a and b; one is on c and d")
+		})
+	})
+	t.Run("no quorum", func(t *testing.T) {
+		simulate(t, func(t *testing.T) {
+			nodes, _ := storeRing(t, 3, "a", "b", "c")
+			kill(t, nodes[2], nodes[0])
+			elapse(5 * time.Second)
+			script(t, nodes[0], cli.ExitOK, "wait --settled\nstatus", "store kv lacks its replicas on c")
+			kill(t, nodes[1], nodes[0])
+			elapse(5 * time.Second)
+			script(t, nodes[0], cli.ExitDegraded, "check", "some keys have no quorum", "without b and c", "clusterluck call kv accept-loss")
+			script(t, nodes[0], cli.ExitTimeout, "wait --settled --timeout 1s", "has no quorum")
+		})
+	})
+	for name, fault := range map[string]func(testStore) *atomic.Bool{
+		"hung storage":   func(s testStore) *atomic.Bool { return &s.hung },
+		"failed storage": func(s testStore) *atomic.Bool { return &s.broken },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				nodes, stores := storeRing(t, 3, "a", "b", "c")
+				fault(stores[2]).Store(true)
+				if err := stores[0].Set(t.Context(), "k", []byte("x")); err != nil {
+					t.Fatal(err)
+				}
+				elapse(15 * time.Second)
+				script(t, nodes[0], cli.ExitDegraded, "check", "cannot use their storage: c")
+				script(t, nodes[0], cli.ExitDegraded, "check --restart b", "store kv cannot use its storage on c")
+				script(t, nodes[0], cli.ExitOK, "check --restart c")
+			})
+		})
+	}
+}
