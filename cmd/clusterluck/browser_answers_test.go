@@ -18,16 +18,16 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
-// A zonedRing is six processes, and the page of the first.
-type zonedRing struct {
+// A zonedPage is six processes, and the page of the first.
+type zonedPage struct {
 	*tab
 	nodes  map[string]*process
 	cookie string
 	args   []string // of the first process
 }
 
-func startZonedRing(t *testing.T) *zonedRing {
-	r := &zonedRing{nodes: make(map[string]*process), cookie: cookieFile(t)}
+func startZonedRing(t *testing.T) *zonedPage {
+	r := &zonedPage{nodes: make(map[string]*process), cookie: cookieFile(t)}
 	for i, id := range []string{"a", "b", "c", "d", "e", "ab"} {
 		args := []string{"--id", id, "--zone", fmt.Sprint("z", i%3), "--cookie-file", r.cookie, "--data-dir", t.TempDir()}
 		if i == 0 {
@@ -51,12 +51,12 @@ func startZonedRing(t *testing.T) *zonedRing {
 func textOf(id string) string { return `document.getElementById('` + id + `').textContent` }
 
 // run runs a command on the first node.
-func (r *zonedRing) run(args ...string) (stdout, stderr string, code int) {
+func (r *zonedPage) run(args ...string) (stdout, stderr string, code int) {
 	return command(r.T, "", slices.Concat(r.nodes["a"].at(r.cookie), args)...)
 }
 
 // fill sets a field, as typing would.
-func (r *zonedRing) fill(id, value string) {
+func (r *zonedPage) fill(id, value string) {
 	evaluate[bool](r.tab, fmt.Sprintf(`(field => {
 		field.value = %q;
 		['input', 'change'].forEach(type => field.dispatchEvent(new Event(type, { bubbles: true })));
@@ -65,7 +65,7 @@ func (r *zonedRing) fill(id, value string) {
 }
 
 // preview submits the form, and returns the summary once it has arrived.
-func (r *zonedRing) preview(what, who, weight, zone string) string {
+func (r *zonedPage) preview(what, who, weight, zone string) string {
 	r.Helper()
 	for id, value := range map[string]string{"what": what, "who": who, "weight": weight, "zone": zone} {
 		r.fill(id, value)
