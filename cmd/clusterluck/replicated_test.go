@@ -161,6 +161,8 @@ func TestOwnersAndPlanUseTheCopiesOfTheStore(t *testing.T) {
 				t.Errorf("key %s: got %v, want %v", key, got, want)
 			}
 		}
+		script(t, nodes[0], cli.ExitOK, "status", "replicas 4,")
+		script(t, nodes[0], cli.ExitUsage, "configure --replicas 5 --yes", "run clusterluck call kv copies 5")
 		stdout, _, _ := command(t, "plan remove e", to(nodes[0])...)
 		if !strings.Contains(stdout, "With 4 replicas of each key") || strings.Contains(stdout, "ENTITY KIND") {
 			t.Errorf("plan prints:\n%s", stdout)
@@ -177,7 +179,7 @@ func TestDepartureWaitsForASlowStore(t *testing.T) {
 			simulate(t, func(t *testing.T) {
 				nodes, stores := storeRing(t, 3, "a", "b", "c", "d")
 				stores[1].holding.Store(true)
-				time.AfterFunc(5*time.Second, func() { stores[1].holding.Store(false) })
+				time.AfterFunc(8*time.Second, func() { stores[1].holding.Store(false) })
 				script(t, nodes[tt.at], cli.ExitOK, tt.lines, "store kv has an unfinished handoff", "it waits for b")
 				script(t, nodes[0], cli.ExitOK, "wait --settled")
 				script(t, nodes[0], cli.ExitFailed, "remove c", "add a node first")

@@ -17,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -98,6 +99,11 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	if err != nil {
 		return s, err
 	}
+	stores, err := report.StoresOf(ctx, o, v.State)
+	if err != nil {
+		return s, err
+	}
+	settings.Layout.Copies = preview.Copies(settings.Layout.Copies, stores)
 	s = statusReply{
 		Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{},
 		Placement: report.PlacementOf(v.State), Settings: report.SettingsOf(settings),

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -60,6 +61,7 @@ func configure(ctx context.Context, e *app.Env, f *layoutFlags, yes bool) error 
 	}
 
 	var old, next membership.Settings
+	var stores []preview.Store
 	var moved float64
 	err := e.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		view, err := report.FetchView(ctx, c.Operator)
@@ -69,6 +71,9 @@ func configure(ctx context.Context, e *app.Env, f *layoutFlags, yes bool) error 
 		if old, err = c.Operator.Settings(ctx); err != nil {
 			return err
 		}
+		if stores, err = report.StoresOf(ctx, c.Operator, view.State); err != nil {
+			return err
+		}
 		next = old
 		next.Layout, _ = f.applyTo(old.Layout) // the flags were checked above
 		moved, err = movedByLayout(view.Snapshot, old.Layout, next.Layout)
@@ -76,6 +81,11 @@ func configure(ctx context.Context, e *app.Env, f *layoutFlags, yes bool) error 
 	})
 	if err != nil {
 		return err
+	}
+
+	if f.all.Changed("replicas") && len(stores) > 0 {
+		command := cli.Operands(stores[0].Name, "copies", fmt.Sprint(f.replicas))
+		return cli.Usagef("a replicated store ignores --replicas: run clusterluck call %s", command)
 	}
 
 	fmt.Fprintf(e.Stdout, "from: %s\nto:   %s\n", report.SettingsOf(old), report.SettingsOf(next))
