@@ -30,8 +30,8 @@ func TestCheckFailsWithTheReasonOfAMember(t *testing.T) {
 }
 
 func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
-	diagnosis := func(typ string) report.Diagnosis {
-		return report.Diagnosis{Problems: []clusterhttp.Problem{{Type: typ}}}
+	diagnosis := func(typ string, nodes ...string) report.Diagnosis {
+		return report.Diagnosis{Problems: []clusterhttp.Problem{{Type: typ, Nodes: nodes}}}
 	}
 	node := func(w report.Witness) []*report.Witness {
 		w.ID = "a"
@@ -56,6 +56,13 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("empty-pool")}, "some pools are empty", true, false},
 		{checkReply{Diagnosis: diagnosis("dead-server")}, "some servers are not running", true, false},
 		{checkReply{Diagnosis: diagnosis("store-fault")}, "some hosts cannot use their store", true, true},
+		{checkReply{Diagnosis: diagnosis("replicated-absent")}, "a store was never created", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-twice")}, "two stores have one name", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-no-quorum")}, "some keys have no quorum", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-storage", "a")}, "cannot use their storage: a", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-stale", "a")}, "stale data: a", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-missing", "a")}, "missing replicas: a", false, false},
+		{checkReply{Diagnosis: diagnosis("replicated-handoff")}, "a store has an unfinished handoff", false, false},
 		{checkReply{Diagnosis: diagnosis("parked")}, "some messages or alarms are parked", true, false},
 		{checkReply{Diagnosis: diagnosis("undeliverable")}, "some messages are undeliverable", true, false},
 		{checkReply{Diagnosis: diagnosis("unserved")}, "", true, false},
