@@ -81,6 +81,41 @@ func TestRequestsByKeyShareNoMemory(t *testing.T) {
 	})
 }
 
+func TestRequestsByKeyOmitTheSameFields(t *testing.T) {
+	type unexported struct{ ID, secret int }
+	type tagged struct {
+		ID    int
+		Cache int `json:"-"`
+	}
+	type dated struct{ At time.Time }
+	testenv.Bubble(t, func(t *testing.T) {
+		checkEcho(t, unexported{1, 2}, unexported{ID: 1})
+		checkEcho(t, tagged{1, 2}, tagged{ID: 1})
+		checkEcho(t, dated{time.Unix(7, 0).In(time.FixedZone("east", 3600))}, dated{time.Unix(7, 0).UTC()})
+	})
+}
+
+// checkEcho checks the value that a server receives and returns, on both members of a cluster.
+func checkEcho[T comparable](t *testing.T, sent, want T) {
+	node := clustertest.New(t, 2, func(c *membership.Cluster) (*genserver.Server, error) {
+		return genserver.Start(c.Kernel(), "echo", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, got T) (T, error) {
+				if got != want {
+					t.Errorf("%s has received %+v, want %+v", c.ID(), got, want)
+				}
+				return sent, nil
+			})
+			return nil
+		})
+	}).Node("n1")
+	for i := range 8 {
+		call := membership.KeyCall{Key: fmt.Sprint("key", i), Server: "echo", Event: "echo", Value: sent}
+		if got, err := membership.CallKey[T](t.Context(), node, call); got != want || err != nil {
+			t.Errorf("%s has replied %+v, %v; want %+v", node.Owner(call.Key), got, err, want)
+		}
+	}
+}
+
 // seededNodes returns a function that starts a node with the server of startList, on one network.
 func seededNodes(t *testing.T) func(id, cookie string, seeds ...string) *membership.Cluster {
 	network := transporttest.New(1)

@@ -7,7 +7,6 @@ package genserver
 import (
 	"reflect"
 	"sync"
-	"time"
 )
 
 // A keyKernel is the Kernel through which package membership passes such requests to [Do] and [Send].
@@ -21,41 +20,41 @@ func (ep *endpoint) isolatesFrom(k Kernel) bool {
 
 // isolateRequest returns the value of a request in a form that shares no memory with the sender.
 func isolateRequest(k Kernel, value any, oneWay bool) (any, error) {
-	if !hasReferences(value) {
+	if !needsEncoding(value) {
 		return value, nil
 	}
 	return encodeRequest(k, value, oneWay)
 }
 
-// hasReferences reports whether a copy of value can share mutable memory with it.
-func hasReferences(value any) bool { return value != nil && typeHasReferences(reflect.TypeOf(value)) }
+// needsEncoding reports whether a plain copy of value could differ from the one that another node would receive:
+// whether it can share mutable memory, or has a field that the encoding omits or converts.
+func needsEncoding(value any) bool { return value != nil && typeNeedsEncoding(reflect.TypeOf(value)) }
 
-// structHasReferences caches the result of typeHasReferences, by reflect.Type.
-var structHasReferences sync.Map
+// structNeedsEncoding caches the result of typeNeedsEncoding, by reflect.Type.
+var structNeedsEncoding sync.Map
 
-func typeHasReferences(t reflect.Type) bool {
+func typeNeedsEncoding(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer:
 		return true
 	case reflect.Array:
-		return typeHasReferences(t.Elem())
+		return typeNeedsEncoding(t.Elem())
 	case reflect.Struct:
-		found, ok := structHasReferences.Load(t)
+		found, ok := structNeedsEncoding.Load(t)
 		if !ok {
-			found = fieldsHaveReferences(t)
-			structHasReferences.Store(t, found)
+			found = fieldsNeedEncoding(t)
+			structNeedsEncoding.Store(t, found)
 		}
 		return found.(bool)
 	}
 	return false
 }
 
-func fieldsHaveReferences(t reflect.Type) bool {
-	if t == reflect.TypeFor[time.Time]() { // its pointer is to an immutable location
-		return false
-	}
+func fieldsNeedEncoding(t reflect.Type) bool {
 	for f := range t.Fields() {
-		if typeHasReferences(f.Type) {
+		// An embedded struct can have a shadowed field.
+		mayBeOmitted := !f.IsExported() || f.Anonymous || f.Tag.Get("cbor") == "-" || f.Tag.Get("json") == "-"
+		if mayBeOmitted || typeNeedsEncoding(f.Type) {
 			return true
 		}
 	}
