@@ -509,6 +509,19 @@ func (s *schedule) leave(n *scheduleNode) {
 		return
 	}
 	s.update(func() { n.serving = false })
+	if s.rand.IntN(2) == 0 {
+		s.begin(n, "leave without a drain", func(ctx context.Context) error {
+			defer n.c.Close()
+			n.stopLoad()
+			err := n.c.WaitConverged(ctx) // it must have heard of the other hosts
+			if err == nil {
+				_, err = n.c.Leave(ctx)
+			}
+			s.checkStats(n)
+			return err
+		})
+		return
+	}
 	s.begin(n, "leave at an operator's command", func(ctx context.Context) error {
 		defer n.c.Close()
 		n.stopLoad()
