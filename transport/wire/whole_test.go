@@ -69,3 +69,14 @@ func TestAppendDecodableRefusesToLoseAField(t *testing.T) {
 		}
 	}
 }
+
+func TestAppendDecodableBlamesAnEmbeddedMarshaler(t *testing.T) {
+	type stamped struct {
+		time.Time
+		Note string
+	}
+	_, err := wire.AppendDecodable(nil, stamped{Note: "n"}, nil)
+	if err == nil || !strings.Contains(err.Error(), "name the embedded field") {
+		t.Errorf("got the error %v, want the advice to name the embedded field, since Note is already exported", err)
+	}
+}
