@@ -18,7 +18,7 @@
 // trip includes the queues of both directions, so opposite transfers compete for one allowance, and one of
 // them may not fill its path.
 //
-// On a very short path the allowance is 500 µs, because a smaller one is lost in scheduling delays. There
+// On a very short path the allowance is 500 us, because a smaller one is lost in scheduling delays. There
 // the processors are the bottleneck, and a large window makes calls wait for the scheduler. While calls
 // share the connection, the amount in flight is therefore limited to 256 KiB, or to the bytes that 2 GB/s
 // delivers in one base round trip if that is more. Up to a round trip of 1 ms, twice the measured rate
@@ -32,7 +32,7 @@
 // a long path. After a route gets longer, transfers are slow for up to 20 s. After the bandwidth drops,
 // calls wait for the data that was already in flight. Each further paused reader shrinks the windows of new
 // streams, down to 256 KiB. Calls and casts that fit in a frame are not paced, and a flood of them slows
-// transfers down. On a 10 Gbit/s network with a round trip near 130 µs, the limit for shared connections
+// transfers down. On a 10 Gbit/s network with a round trip near 130 us, the limit for shared connections
 // costs a transfer about a tenth of the bandwidth, and on loopback up to 15%.
 package pace
 
