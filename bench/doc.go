@@ -5,8 +5,8 @@
 // or run individual benchmarks with go -C bench test -bench . ./... . Benchmarks that
 // need two processes start a second copy of the same program.
 //
-// The measurements and their goals are in internal/ring, clock, transport, entity and
-// membership. To add a library, write an adapter and list it in All: in internal/peer
+// The measurements and their goals are in internal/ring, clock, transport, entity,
+// replicated and membership. To add a library, write an adapter and list it in All: in internal/peer
 // for rings, or in internal/system for messaging. Clusters are compared only with
 // memberlist, which internal/member runs.
 //

@@ -48,6 +48,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/overload"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
+	"github.com/clusterluck/clusterluck/bench/internal/replicated"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 	"github.com/clusterluck/clusterluck/bench/internal/ring"
 	"github.com/clusterluck/clusterluck/bench/internal/transport"
@@ -82,6 +83,8 @@ func server(args []string) func(io.Reader, io.Writer) error {
 		return flood.Serve
 	case len(args) == 1 && args[0] == overload.Flag:
 		return overload.Serve
+	case len(args) == 1 && args[0] == replicated.Flag:
+		return replicated.Serve
 	}
 	return nil
 }
@@ -95,6 +98,7 @@ func groups() []report.Group {
 		transport.DistanceGroup(),
 		overload.Group(),
 		membership.Group(),
+		replicated.Group(),
 		entity.Group(),
 		entity.DurableGroup(),
 	}

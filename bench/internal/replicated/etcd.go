@@ -1,0 +1,66 @@
+package replicated
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
+)
+
+// An etcdMember is an embedded etcd, with a client that calls it without gRPC.
+type etcdMember struct {
+	setup
+	reserved net.Listener // holds the port for its peers until it starts
+	server   *embed.Etcd
+	client   *clientv3.Client
+}
+
+func openEtcd(s setup) (member, error) {
+	reserved, err := net.Listen("tcp", "127.0.0.1:0")
+	return &etcdMember{setup: s, reserved: reserved}, err
+}
+
+func (m *etcdMember) addr() string { return m.reserved.Addr().String() }
+
+func (m *etcdMember) join(_ context.Context, addrs []string) (err error) {
+	var peers []string
+	for i, addr := range addrs {
+		peers = append(peers, fmt.Sprintf("n%d=http://%s", i, addr))
+	}
+	c := embed.NewConfig()
+	c.Name, c.Dir, c.LogLevel, c.InitialCluster = fmt.Sprint("n", m.Index), m.Dir, "fatal", strings.Join(peers, ",")
+	c.QuotaBackendBytes = 8 << 30 // it keeps every revision
+	c.ListenPeerUrls = []url.URL{{Scheme: "http", Host: m.addr()}}
+	c.AdvertisePeerUrls = c.ListenPeerUrls
+	c.ListenClientUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	c.AdvertiseClientUrls = c.ListenClientUrls
+
+	m.reserved.Close()
+	m.server, err = embed.StartEtcd(c)
+	return err
+}
+
+func (m *etcdMember) await(context.Context) error {
+	<-m.server.Server.ReadyNotify()
+	m.client = v3client.New(m.server.Server)
+	return nil
+}
+
+func (m *etcdMember) set(ctx context.Context, key string, value []byte) error {
+	_, err := m.client.Put(ctx, key, string(value))
+	return err
+}
+
+// get reads linearizably, which is the default.
+func (m *etcdMember) get(ctx context.Context, key string) ([]byte, error) {
+	r, err := m.client.Get(ctx, key)
+	if err != nil || len(r.Kvs) == 0 {
+		return nil, err
+	}
+	return r.Kvs[0].Value, nil
+}
