@@ -71,15 +71,17 @@
 // # Moving data
 //
 // This package assigns keys to nodes. Package entity builds on it to keep state at each
-// key's owner, and moves that state when nodes join, drain or change weight. For data that
-// you keep elsewhere, pass the snapshots from [Cluster.RingChanges] to [hashring.Diff] to
-// find the keys that changed owner. Package replicated keeps each key on several nodes; see [Replicate data].
+// key's owner, and moves that state when nodes join, drain or change weight. Package
+// replicated keeps each key on several nodes, and moves it too; see [Replicate data]. To drop
+// or warm a cache, pass the snapshots from [Cluster.RingChanges] to [hashring.Diff], which
+// finds the keys that changed owner.
 //
 // # Persistent state
 //
 // A node saves its state in Config.Dir, if that is set. The directory may be deleted
 // while the node is stopped: the node then recovers its membership from the other
-// members. Only changes that had reached no other member are lost.
+// members. Only changes that had reached no other member are lost. A replicated store
+// that keeps its data there has rules of its own; see [Replicate data].
 //
 // # Duplicate IDs
 //
