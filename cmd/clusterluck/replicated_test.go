@@ -113,6 +113,9 @@ func TestToolsShowTheHandoffOfAStore(t *testing.T) {
 		a := nodes[0]
 		script(t, a, cli.ExitOK, "check --restart b", "b can restart now")
 		script(t, a, cli.ExitOK, "entities\nentity kinds", "a hosts no entities", "no member hosts entities")
+		if stdout, _, _ := command(t, "entity kinds -o json", to(a)...); stdout == "" || strings.Contains(stdout, "kv") {
+			t.Errorf("want kinds without the store, got %q", stdout)
+		}
 
 		d := joinHeld(t, "d", a)
 		elapse(4 * time.Second)
