@@ -1,6 +1,7 @@
 package nodeconf
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -69,11 +70,26 @@ func DefaultCookieFile() (string, error) {
 }
 
 // CreateCookie writes a new cookie to a file that only its owner can read. If the file exists,
-// it changes nothing and reports false.
+// it changes nothing and reports false. Several processes may call it at once.
 func CreateCookie(path string) (created bool, err error) {
+	if _, err := os.Lstat(path); err == nil {
+		return false, nil
+	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return false, explain(err)
 	}
+
+	// The file gets its name once it is complete, so that another process never reads it empty.
+	temp := path + "." + rand.Text()
+	defer func() { _ = os.Remove(temp) }()
+	if written, _ := writeCookie(temp); written && os.Link(temp, path) == nil {
+		return true, nil
+	}
+	return writeCookie(path) // another process was first, or the file system has no hard links
+}
+
+// writeCookie is like CreateCookie, but the file is briefly empty.
+func writeCookie(path string) (created bool, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return false, nil
