@@ -1,0 +1,74 @@
+package replicated
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// writesPerKey limits the writes of one key that a node has in flight. Each of them is an actor in the key's
+// record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes.
+const writesPerKey = 8
+
+// turns makes further writes of a key wait, in the order of their arrival. The zero value is ready to use.
+type turns struct {
+	mu   sync.Mutex
+	keys map[string]*keyTurns
+}
+
+type keyTurns struct {
+	writes   int           // in flight or waiting
+	inFlight chan struct{} // holds a token for each write in flight
+}
+
+// take waits up to requestTimeout for a turn to write key. Unless it fails, the caller must call end.
+func (t *turns) take(ctx context.Context, key string) error {
+	k := t.enter(key)
+	select {
+	case k.inFlight <- struct{}{}:
+		return nil
+	default:
+	}
+
+	timer := time.NewTimer(requestTimeout)
+	defer timer.Stop()
+	err := context.DeadlineExceeded
+	select {
+	case k.inFlight <- struct{}{}:
+		return nil
+	case <-timer.C:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	t.exit(key)
+	return fmt.Errorf("earlier writes of the key have not finished: %w", err)
+}
+
+// end ends a turn.
+func (t *turns) end(key string) { <-t.exit(key).inFlight }
+
+func (t *turns) enter(key string) *keyTurns {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.keys == nil {
+		t.keys = make(map[string]*keyTurns)
+	}
+	k := t.keys[key]
+	if k == nil {
+		k = &keyTurns{inFlight: make(chan struct{}, writesPerKey)}
+		t.keys[key] = k
+	}
+	k.writes++
+	return k
+}
+
+func (t *turns) exit(key string) *keyTurns {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.keys[key]
+	if k.writes--; k.writes == 0 {
+		delete(t.keys, key)
+	}
+	return k
+}
