@@ -18,7 +18,8 @@ import (
 // stubsCommand runs the other members. It speaks the gossip protocol, whose packages this module cannot import.
 const stubsCommand = "github.com/clusterluck/clusterluck/membership/internal/stubs"
 
-// largeGoals limit the CPU time of a member of a large cluster, as multiples of that in a small one.
+// largeGoals limit the CPU time of a member of a large cluster. Their unit is the CPU time that a second of calls
+// takes in a small one.
 type largeGoals struct {
 	calls float64 // per second of calls by key
 	join  float64 // per join of another member
@@ -37,13 +38,13 @@ const joinGap = 20 * time.Millisecond
 // large measures one real node among stubs. It has a process of its own, so that its CPU time is known.
 func (b *bench) large(g largeGoals) report.Work {
 	plan := largePlan{members: 5000, joins: 200, warmUp: 45 * time.Second, sample: 10 * time.Second}
-	small := largePlan{members: 50, joins: 200, warmUp: 2 * time.Second, sample: 3 * time.Second}
+	small := largePlan{members: 50, joins: 1, warmUp: 2 * time.Second, sample: 3 * time.Second}
 	if b.env.Quick {
 		plan = largePlan{members: 32, joins: 5, warmUp: 100 * time.Millisecond, sample: 100 * time.Millisecond}
 		small = plan
 		small.members = 8
 	}
-	base := fmt.Sprintf("among %d", small.members)
+	base := fmt.Sprintf("calls among %d", small.members)
 	name := fmt.Sprintf("one member among %d", plan.members)
 
 	run := func() ([]report.Row, error) {
@@ -65,7 +66,7 @@ func (b *bench) large(g largeGoals) report.Work {
 		row := func(suffix, what string, limit float64) report.Row {
 			r := report.NewRow(name+": "+suffix, "ms")
 			r.Add("ours", "", s.of(ours, what))
-			r.AtMost(limit, base, s.of(ours, what), reference.of(ours, what))
+			r.AtMost(limit, base, s.median(ours, what), reference.median(ours, "calls"))
 			r.Note = fmt.Sprintf("with %d links", links)
 			return r
 		}

@@ -54,7 +54,7 @@ func (b *bench) works(env report.Env) []report.Work {
 		works = append(works, b.growth(b.sizes()[0], growthGoals{idle: 60, join: 0.3, killed: 5}))
 	}
 	if env.Nodes == 0 {
-		works = append(works, b.large(largeGoals{calls: 10, join: 10}))
+		works = append(works, b.large(largeGoals{calls: 4, join: 0.05}))
 	}
 	lossTraffic := 0.85
 	if b.size() < troubled {

@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -136,6 +137,9 @@ func (c routedClient) Cast(body []byte) error             { return c.cast(body) 
 func (c routedClient) Flush() error                       { return nil }
 func (c routedClient) Close() error                       { return c.node.Close() }
 
+// localValue is the request of a routedLocal. A value with references would be copied, unlike in a call by name.
+const localValue = 7
+
 // routedLocal is a member that owns every key.
 type routedLocal struct {
 	*router
@@ -144,7 +148,13 @@ type routedLocal struct {
 
 func localMember(way string) (Local, error) {
 	tally := newTally()
-	node, err := startMember(transport.NewCookie(), func(s *genserver.Server) { handleLocal(s, tally) })
+	node, err := startMember(transport.NewCookie(), func(s *genserver.Server) {
+		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req int) (int, error) { return req, nil })
+		genserver.Handle(s, "take", func(context.Context, genserver.From, int) (struct{}, error) {
+			tally.take()
+			return struct{}{}, nil
+		})
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +162,13 @@ func localMember(way string) (Local, error) {
 }
 
 func (l routedLocal) Calls(n int) error {
-	m := &localCall{localBody()}
 	for range n {
-		rep, err := routeCall(l.router, m)
+		rep, err := routeCall(l.router, localValue)
 		if err != nil {
 			return err
 		}
-		if err := same(rep.body, m.body); err != nil {
-			return err
+		if rep != localValue {
+			return fmt.Errorf("got the reply %d, want %d", rep, localValue)
 		}
 	}
 	return nil
@@ -167,9 +176,8 @@ func (l routedLocal) Calls(n int) error {
 
 func (l routedLocal) Casts(n int) error {
 	l.tally.expect(n)
-	m := &localCast{localBody()}
 	for range n {
-		if err := l.cast(m); err != nil {
+		if err := l.cast(localValue); err != nil {
 			return err
 		}
 	}
