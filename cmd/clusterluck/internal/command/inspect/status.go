@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
-	"github.com/clusterluck/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/membership"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
-	"github.com/clusterluck/clusterluck/internal/preview"
 )
 
 // A poolChange is the effect of a plan on a pool.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
-	"github.com/clusterluck/clusterluck/internal/preview"
+	"github.com/clusterluck/clusterluck/membership/internal/preview"
 )
 
 func TestChangesFillInWhatIsNotGiven(t *testing.T) {
