@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -42,7 +43,7 @@ func (a *audience) startWorker(c *membership.Cluster) (*genserver.Server, error)
 		})
 		genserver.Handle(s, "forward", func(_ context.Context, _ genserver.From, takes time.Duration) (struct{}, error) {
 			elapse(takes)
-			return struct{}{}, c.CheckRouting() // a request of its own would need that
+			return struct{}{}, awaitRouting(c) // a request of its own would need that
 		})
 		return s.SetMailbox(genserver.Mailbox{Len: 4})
 	})
@@ -51,6 +52,14 @@ func (a *audience) startWorker(c *membership.Cluster) (*genserver.Server, error)
 	}
 	o.worker = server
 	return server, c.Pool(worker).Register(context.Background())
+}
+
+// awaitRouting is CheckRouting, but allows a new member a second to finish joining, for which its requests would wait.
+func awaitRouting(c *membership.Cluster) error {
+	for limit := time.Now().Add(time.Second); errors.Is(c.CheckRouting(), membership.ErrTooFewMembers) && time.Now().Before(limit); {
+		elapse(time.Millisecond)
+	}
+	return c.CheckRouting()
 }
 
 // castToPool sends the next numbered cast to the pool.
