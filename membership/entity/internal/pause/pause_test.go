@@ -87,7 +87,7 @@ func TestFailingStoreLeavesTheDecision(t *testing.T) {
 	if err := s.Set(t.Context(), false, 2); !errors.Is(err, protocol.ErrStore) {
 		t.Errorf("Set = %v, want ErrStore", err)
 	}
-	s.refresh(t.Context())
+	s.Refresh(t.Context())
 	if s.Admit() {
 		t.Error("the pause has ended")
 	}
@@ -97,7 +97,7 @@ func TestStaleReadDoesNotUndoARequest(t *testing.T) {
 	records := new(fakeRecords)
 	s := newSwitch(records)
 	records.afterRead = func() { set(t, s, true, 1) }
-	s.refresh(t.Context())
+	s.Refresh(t.Context())
 	if !s.Paused() {
 		t.Error("a read from before the pause has ended it")
 	}
@@ -136,7 +136,7 @@ func TestStaleReadDoesNotEndALeasedPause(t *testing.T) {
 			set(t, other, true, 3)
 			s.Confirm()
 		}
-		s.refresh(t.Context())
+		s.Refresh(t.Context())
 		if s.Confirm() && s.Admit() {
 			t.Error("a handler may start during the second pause")
 		}
