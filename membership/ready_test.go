@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // callKey calls a server that no node runs, so only the kind of error matters.
@@ -33,6 +34,32 @@ func TestFormerMemberRoutesNoKeys(t *testing.T) {
 			}
 			w.meet(id, "n1")
 			w.ok("routing after a meeting", n.CheckRouting())
+		}
+	})
+}
+
+func TestNodeRoutesWhenMeetReturns(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.start("a", membership.Config{ID: "a"})
+		b := s.start("b", membership.Config{ID: "b"})
+		s.network.Set("a", "b", transporttest.Faults{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
+		if err := errors.Join(b.Meet(s.Context(), "a:7022"), b.CheckRouting()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The members route keys to a newcomer at once, so it must not wait for its other seeds.
+func TestNewMemberRoutesDespiteASilentSeed(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.start("a", membership.Config{ID: "a"})
+		s.network.Host("b")
+		s.network.Host("silent")
+		s.network.Cut("b", "silent")
+		b := s.start("b", membership.Config{ID: "b", Join: []string{"a:7022", "silent:7022"}})
+		elapse(200 * time.Millisecond)
+		if err := b.CheckRouting(); err != nil || b.Alone() {
+			t.Errorf("CheckRouting = %v, and Alone = %t", err, b.Alone())
 		}
 	})
 }
