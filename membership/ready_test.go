@@ -38,14 +38,29 @@ func TestFormerMemberRoutesNoKeys(t *testing.T) {
 	})
 }
 
-func TestNodeRoutesWhenMeetReturns(t *testing.T) {
+// A meeting loads the ring again, during which the one that the member has stays valid.
+func TestMemberRoutesDuringAMeeting(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.start("a", membership.Config{ID: "a"})
 		b := s.start("b", membership.Config{ID: "b"})
 		s.network.Set("a", "b", transporttest.Faults{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
 		if err := errors.Join(b.Meet(s.Context(), "a:7022"), b.CheckRouting()); err != nil {
-			t.Error(err)
+			t.Fatal(err)
 		}
+
+		together(func() {
+			if err := b.Meet(s.Context(), "a:7022"); err != nil {
+				t.Error(err)
+			}
+		}, func() {
+			for range 100 {
+				elapse(5 * time.Millisecond)
+				if err := b.CheckRouting(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
 	})
 }
 

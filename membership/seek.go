@@ -41,6 +41,43 @@ func (c Config) finder(addr string) (*discovery.Finder, error) {
 	return f, nil
 }
 
+// startSearch starts to dial the seeds, if there are any.
+func (c *Cluster) startSearch(ctx context.Context) {
+	if !c.seeds.HasSeeds() {
+		return
+	}
+	c.running.Go(func() { c.seeds.Run(ctx, seekingNode{c}, c.logQueue.Logger()) })
+	if !c.cfg.Client {
+		c.running.Go(func() { c.shortenFirstSearch(ctx) })
+	}
+}
+
+// shortenFirstSearch polls a newcomer's neighbors during its first search, which ends as soon as one of them is
+// established. A seed that never answers would otherwise keep a member from routing.
+func (c *Cluster) shortenFirstSearch(ctx context.Context) {
+	period := c.cfg.Profile.period()
+	for pause := period / 20; !c.seeds.Established(); {
+		if v := c.view.Load(); v.alone {
+			select {
+			case <-v.replaced:
+				continue
+			case <-ctx.Done():
+				return
+			}
+		}
+		select {
+		case <-time.After(pause):
+			pause = min(2*pause, period/4)
+		case <-ctx.Done():
+			return
+		}
+		if !c.seeds.Searching() {
+			return
+		}
+		c.holders.askNow(c)
+	}
+}
+
 // trackContact passes the core's connectivity on to the seed search and to readiness. It
 // runs after every input, because a link can change without changing the view.
 func (g *gossip) trackContact() {
