@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func TestMemberRoutesDuringAMeeting(t *testing.T) {
 		b := s.start("b", membership.Config{ID: "b"})
 		s.network.Set("a", "b", transporttest.Faults{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
 		if err := errors.Join(b.Meet(s.Context(), "a:7022"), b.CheckRouting()); err != nil {
-			t.Fatal(err)
+			s.Fatal(err)
 		}
 
 		together(func() {
@@ -61,6 +62,27 @@ func TestMemberRoutesDuringAMeeting(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+func TestMeetReturnsWithTheWholeRing(t *testing.T) {
+	onSite(t, func(s *site) {
+		a := s.start("a", membership.Config{ID: "a"})
+		nodes := []membership.Node{{ID: "a", Addr: "a:7022"}}
+		for i := range 700 { // more than a Welcome holds
+			id := "x" + strconv.Itoa(i)
+			nodes = append(nodes, membership.Node{ID: id, Addr: id + ":7022"})
+		}
+		b, c := s.start("b", membership.Config{ID: "b"}), s.start("c", membership.Config{ID: "c"})
+		if err := errors.Join(a.Insert(s.Context(), nodes...), b.Meet(s.Context(), c.Addr())); err != nil {
+			s.Fatal(err)
+		}
+
+		s.network.Set("a", "b", transporttest.Faults{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
+		err := b.Meet(s.Context(), a.Addr())
+		if got, want := len(b.Members()), len(nodes)+2; err != nil || got != want {
+			t.Errorf("got %d members and the error %v, want %d", got, err, want)
+		}
 	})
 }
 
