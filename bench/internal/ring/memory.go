@@ -13,19 +13,20 @@ import (
 // HotBytes returns the size of the part of a snapshot that lookups read: the buckets' cache lines and the bitmap of stale ones.
 // Package hashring does not export that, so HotBytes uses reflection, and fails if the layout has changed.
 func HotBytes(s *hashring.Snapshot) (int, error) {
-	table := reflect.ValueOf(s).Elem().FieldByName("t")
-	if !table.IsValid() {
-		return 0, errors.New("hashring.Snapshot has no field t any more: adapt HotBytes")
+	index := reflect.ValueOf(s).Elem()
+	for _, name := range []string{"table", "index"} {
+		if index = index.FieldByName(name); !index.IsValid() {
+			return 0, errors.New("hashring.Snapshot has no field table.index any more: adapt HotBytes")
+		}
 	}
-	direct, set := table.FieldByName("direct"), table.FieldByName("lines")
-	if !direct.IsValid() || direct.Kind() != reflect.Slice || !set.IsValid() || !set.FieldByName("stale").IsValid() {
-		return 0, errors.New("the table of hashring.Snapshot has no direct or lines.stale any more: adapt HotBytes")
+	lines, stale := index.FieldByName("lines"), index.FieldByName("stale")
+	if lines.Kind() != reflect.Slice || stale.Kind() != reflect.Slice {
+		return 0, errors.New("the index of hashring.Snapshot has no lines or stale any more: adapt HotBytes")
 	}
-	if direct.Len() == 0 {
+	if lines.Len() == 0 {
 		return 0, errors.New("the ring has no lines: its lookups read all of it")
 	}
-	stale := set.FieldByName("stale")
-	return direct.Len()*int(direct.Type().Elem().Size()) + stale.Len()*int(stale.Type().Elem().Size()), nil
+	return lines.Len()*int(lines.Type().Elem().Size()) + stale.Len()*int(stale.Type().Elem().Size()), nil
 }
 
 // memory compares the heap per node of the built placements, whose numbers of points differ. It also reports how much of ours
