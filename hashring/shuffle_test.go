@@ -192,8 +192,14 @@ func TestShuffleShardKeepsItsRankingInTheSnapshot(t *testing.T) {
 	if got := r.MemoryBytes() - before; got != 12*nodes {
 		t.Errorf("the ranking adds %d bytes to MemoryBytes, want %d", got, 12*nodes)
 	}
-	if got := testenv.Allocated(func() { r.ShuffleShard("tenant", 3) }); got > 1000 {
-		t.Errorf("a second shard allocates %d bytes, want at most 1000", got)
+	const runs = 100 // the count includes the runtime's own allocations, such as those for a new thread
+	total := testenv.Allocated(func() {
+		for range runs {
+			r.ShuffleShard("tenant", 3)
+		}
+	})
+	if got := total / runs; got > 1000 {
+		t.Errorf("a further shard allocates %d bytes, want at most 1000", got)
 	}
 
 	r.Remove(first.ID)

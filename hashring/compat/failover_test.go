@@ -255,7 +255,13 @@ func TestFailoverReachesEveryRankOfARendezvous(t *testing.T) {
 			t.Fatalf("with %d nodes down, got %v, %v; want %s", rank, got, err, id)
 		}
 		if rank == 1 {
-			if got := testenv.Allocated(func() { s.PickServer("key") }); got > 200 {
+			const runs = 1000 // the count includes the runtime's own allocations, such as those for a new thread
+			total := testenv.Allocated(func() {
+				for range runs {
+					s.PickServer("key")
+				}
+			})
+			if got := total / runs; got > 200 {
 				t.Errorf("one failover allocates %d bytes, want at most 200", got)
 			}
 		}
