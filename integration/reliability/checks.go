@@ -139,7 +139,7 @@ var checks = []check{
 		command: "scripts/repeat.sh",
 		shown:   "passes: {passes of all} of all packages, {passes of servers} of genserver, membership and service, {passes of entity} of entity's quick tests"},
 	{name: "injected-bugs", alias: "planted",
-		what:    "Each bug injected into membership is found by every check that should find it",
+		what:    "Each bug injected into membership or the replicated store is found by every check that should find it",
 		command: "go test -count=1 -v -timeout 1h -tags inject ./membership/internal/plant",
-		shown:   "{found by the simulator} found by the simulator, {found by the model checker} by the model checker, {found by the detector tests} by the detector's tests"},
+		shown:   "{found by the simulator} found by the simulator, {found by the model checker} by the model checker, {found by the detector tests} by the detector's tests, {found by the store tests} by the store's"},
 }
