@@ -1,6 +1,7 @@
 package observe_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
 	"github.com/clusterluck/clusterluck/observe"
 )
@@ -34,5 +36,22 @@ func TestReplicatedStoreHasItsOwnGauges(t *testing.T) {
 		c.Kill("n2", "n3")
 		<-time.After(10 * time.Second)
 		want(map[string]string{"settling": "1", "no_quorum": "1", "missing_nodes": "2", "awaited_nodes": "2"})
+	})
+}
+
+// A store and a kind of entity may have one name.
+func TestReplicatedStoreIsNoKindOfEntity(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		node := replicatedtest.New(t, 1).Node("n1")
+		if state := node.State(); state.EntityKinds != 0 || state.ReplicatedStores != 1 || len(node.Entities()) != 0 {
+			t.Errorf("the node has %d stores, and the kinds %v", state.ReplicatedStores, node.Entities())
+		}
+
+		defer testenv.Must(entity.Start(t.Context(), node, entity.Kind[int]{Name: replicatedtest.ServerName, Init: func(context.Context, *entity.Entity[int]) error { return nil }})).Close()
+		reply := httptest.NewRecorder()
+		observe.Handler(node, nil).ServeHTTP(reply, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		if series := `clusterluck_replicated_no_quorum{store="kv"}`; !strings.Contains(reply.Body.String(), series) {
+			t.Errorf("the scrape lacks %s", series)
+		}
 	})
 }
