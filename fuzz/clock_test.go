@@ -170,7 +170,11 @@ func TestClocksMatchEventHistory(t *testing.T) {
 		case truth == vectorclock.Before && got == vectorclock.After, truth == vectorclock.After && got == vectorclock.Before:
 			return fmt.Sprintf("%v, want %v", got, truth)
 		}
-		if order := a.trimmed.Compare(&b.trimmed); order != got && order != vectorclock.Concurrent {
+
+		// A merge that has restored pruned entries is After its input, although they seem Equal.
+		order := a.trimmed.Compare(&b.trimmed)
+		restored := !exact && got == vectorclock.Equal && order == compareRemaining(&a.trimmed, &b.trimmed)
+		if order != got && order != vectorclock.Concurrent && !restored {
 			return fmt.Sprintf("Compare returns %v, want %v or a conflict", order, got)
 		}
 		return ""
