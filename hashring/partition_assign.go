@@ -111,7 +111,7 @@ func (a *assigner) greedy(pending func(p int) bool, limited bool, place func(p i
 		if !pending(p) {
 			return 0, false
 		}
-		choices[p], entry = a.best(p, limited, place)
+		choices[p], entry = a.lowestScoring(p, limited, place)
 		return entry<<slotBits | uint64(p), choices[p] != noNode
 	}
 	for p := range a.partitions {
@@ -137,8 +137,10 @@ func (a *assigner) greedy(pending func(p int) bool, limited bool, place func(p i
 	}
 }
 
-// best returns the node with the lowest score among those that have a place in p.
-func (a *assigner) best(p int, limited bool, place func(p int, node int32) int) (best int32, least uint64) {
+// lowestScoring returns the eligible node with the lowest [assigner.score] for p, and that score. A node
+// is eligible if place returns an index for it and, if limited is set, it is below its quota. The
+// result is noNode if there is none.
+func (a *assigner) lowestScoring(p int, limited bool, place func(p int, node int32) int) (best int32, least uint64) {
 	best, least = noNode, 1<<PositionBits
 	key, seeds := partitionKey(p), a.seeds
 	if a.unweighted && a.among.width == 0 {
@@ -148,6 +150,8 @@ func (a *assigner) best(p int, limited bool, place func(p int, node int32) int) 
 			return node, first >> slotBits
 		}
 	}
+
+	// A score is draw/weight. Comparing with a product spares most nodes the division.
 	weights := a.weights[:len(seeds)]
 	for _, node := range a.candidates(p) {
 		draw := mixFinish(key^seeds[node]) >> slotBits

@@ -50,7 +50,9 @@ type tier struct {
 	distance int64
 }
 
-// augment runs one round, and reports whether it moved a replica.
+// augment runs one round of the successive shortest path algorithm, and reports whether it moved a
+// replica. It measures the distances from the nodes whose surplus is positive, and then moves one replica
+// along each shortest path that it finds to a node whose surplus is negative.
 func (s *scheme) augment(surplus func(node int32) int64) (moved bool) {
 	sources := slices.DeleteFunc(slices.Clone(s.all), func(node int32) bool { return surplus(node) <= 0 })
 	if len(sources) == 0 || !slices.ContainsFunc(s.all, func(node int32) bool { return surplus(node) < 0 }) {

@@ -5,6 +5,23 @@ import (
 	"slices"
 )
 
+// How a plan is chosen
+//
+// Planning is a minimum-cost assignment of replicas to nodes. [scheme.populate] makes the cheapest
+// assignment, which ignores the loads. A solver then transfers replicas until the loads are even:
+// exactly if all sizes are equal (planner_counts.go), and otherwise greedily (planner_sizes.go).
+//
+// Terms:
+//
+//   - demand: a partition, as the number and size of the replicas that it needs.
+//   - row: the nodes that are assigned to one demand.
+//   - scheme: an assignment, with one row for each demand.
+//   - price: the cost of assigning a replica to a node, which is that of copying its data there.
+//   - bid: an explicit price for one node, such as 0 for a node that has the data. Every node
+//     without a bid costs a new copy.
+//   - closed: only the nodes with a bid may be assigned to the demand.
+//   - excess: a node's load minus its share.
+
 // A price ranks the nodes that could hold a replica. Each level is a thousand times the one
 // below, so the sum of prices along a chain of nodes counts new copies first, then copies
 // between zones, and then unfinished copies.

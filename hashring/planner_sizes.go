@@ -17,8 +17,8 @@ type leveler struct {
 
 // A sweepRule restricts the transfers of a sweep.
 type sweepRule struct {
-	// markup limits the increase in price.
-	markup price
+	// maxIncrease is the most by which a transfer may raise the price of its replica.
+	maxIncrease price
 
 	// snug keeps both nodes from overshooting their shares by more than the mean size,
 	// which further copies would have to correct.
@@ -89,7 +89,7 @@ func (s *scheme) balanceSizes(allowed drift) {
 		return
 	}
 	l.sweepTwice(sweepRule{priceLocal, true}, sweepRule{priceRemote, true})
-	unrestricted := sweepRule{markup: priceRemote}
+	unrestricted := sweepRule{maxIncrease: priceRemote}
 	for l.sweep(unrestricted) {
 	}
 	l.enforceBound()
@@ -224,7 +224,7 @@ func (l *leveler) offers(rule sweepRule) [][]int32 {
 			continue
 		}
 		unstarted := func(node int32) bool { return l.price(p, node) >= priceLocal }
-		if rule.markup < priceLocal && len(l.demands[p].bids) == len(row) && !slices.ContainsFunc(row, unstarted) {
+		if rule.maxIncrease < priceLocal && len(l.demands[p].bids) == len(row) && !slices.ContainsFunc(row, unstarted) {
 			continue
 		}
 		for _, node := range row {
@@ -234,12 +234,14 @@ func (l *leveler) offers(rule sweepRule) [][]int32 {
 	return held
 }
 
-// receiver returns the emptiest node that should take over a replica, or noNode.
+// receiver returns the node to which from should transfer its replica of p, or noNode. The transfer
+// must be worthwhile, and within the rule's price. If that price allows a new copy, the emptiest such
+// node wins, and otherwise the first in the order of the bids.
 func (l *leveler) receiver(p int, from int32, rule sweepRule) int32 {
 	d := &l.demands[p]
-	limit := l.price(p, from) + rule.markup
+	limit := l.price(p, from) + rule.maxIncrease
 	if limit < priceLocal {
-		// Only a node with a bid is that cheap.
+		// The limit allows no new copy, so only the nodes with a bid qualify.
 		for _, b := range d.bids {
 			if b.price <= limit && l.canLevel(p, from, b.node) && l.worthwhile(d.size, from, b.node, rule) {
 				return b.node
@@ -249,7 +251,7 @@ func (l *leveler) receiver(p int, from int32, rule sweepRule) int32 {
 	}
 	for _, to := range l.order {
 		if !l.worthwhile(d.size, from, to, rule) {
-			break
+			break // the remaining nodes are fuller
 		}
 		if l.canLevel(p, from, to) && l.price(p, to) <= limit {
 			return to
@@ -314,16 +316,16 @@ func (l *leveler) enforceBound() {
 // one that leaves the two nodes most even.
 func (l *leveler) bestTransfer(held []int32, from, to int32) (best int) {
 	ideal := (l.excess(from) - l.excess(to)) / 2
-	leastMarkup, leastMiss := price(math.MaxInt32), int64(0)
+	leastIncrease, leastMiss := price(math.MaxInt32), int64(0)
 	for _, p := range held {
 		if !l.canTransfer(int(p), from, to) {
 			continue
 		}
-		markup := l.price(int(p), to) - l.price(int(p), from)
+		increase := l.price(int(p), to) - l.price(int(p), from)
 		size := l.demands[p].size
 		miss := max(size-ideal, ideal-size)
-		if markup < leastMarkup || markup == leastMarkup && miss < leastMiss {
-			best, leastMarkup, leastMiss = int(p), markup, miss
+		if increase < leastIncrease || increase == leastIncrease && miss < leastMiss {
+			best, leastIncrease, leastMiss = int(p), increase, miss
 		}
 	}
 	return best

@@ -158,12 +158,14 @@ func (s *survey) replicaDemand(sh *shard) demand {
 	return d
 }
 
-// placeOwners returns the node that should own each shard in the end. That is the same
-// problem again, with one replica that must be among those just placed.
+// placeOwners returns a scheme whose rows hold the node that should own each shard in the end.
+// Choosing the owners is a second assignment problem (see planner_scheme.go): each shard needs one
+// node among those of its row in replicas, and each node should own its share of the shards.
 func (s *survey) placeOwners(replicas *scheme) *scheme {
 	demands := make([]demand, len(s.shards))
 	shape := s.shape(1)
 	for p, sh := range s.shards {
+		// Only the shard's replicas can own it, so the demand is closed, with a bid for each.
 		d := demand{rowShape: shape, size: 1, closed: true}
 		d.bids = make([]bid, len(replicas.rows[p]))
 		for i, node := range replicas.rows[p] {
