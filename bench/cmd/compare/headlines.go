@@ -12,8 +12,8 @@ var headlines = map[string]string{
 	"ring.replicas": `.*, 100 nodes`,
 
 	"clock": `(compare, concurrent|increment own actor|write and merge, one entry new|encode|decode, UnmarshalBinary), (3|100) entries|` +
-		`.*[Ss]iblings.*`,
-	"clock.store":     `store, (one set|16,000 sets) of (3|20) actors|.*16,000 sets of 3 actors, into a zero Clock`,
+		`memory of Siblings, written.*`,
+	"clock.store":     `store, (one set|16,000 sets) of (3|20) actors, into a zero Clock|store, 16,000 sets of (3|20) actors`,
 	"clock.syncthing": `(compare, concurrent|encode|decode, UnmarshalBinary), 3 entries.*`,
 
 	"transport": `local (call|cast)|local call, inline server|call, 1 outstanding, p(50|99)|calls, \d+ outstanding|calls with a seven-field struct|` +

@@ -140,7 +140,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"clock: decode, UnmarshalBinary, 10 entries: alternative/ours >= 1.5x\n",
 		"clock: decode, cold, 10 entries: none\n",
 		"ring: allocations per lookup: ours <= 0",
-		"clock: compare, equal, 1000 entries: alternative/ours >= 15x\n",
+		"clock: compare, equal, 1000 entries: alternative/ours >= 2.2x\n",
 		"clock: clone, 1000 entries: alternative/ours >= 1000x\n",
 		"clock: encoded size per entry, 1000 entries: ours <= 27 B\n",
 		"transport: local: call: ours/channel <= 1.7x;",

@@ -16,10 +16,10 @@ const actorSets = 64
 func oneMoreLoop[C any, P calls[C]](p P, n, sets int, rng *rand.Rand) func(keys []string) int {
 	pool := entries(n+sets, rng)
 	order := rng.Perm(len(pool))
-	var fewer, more []C
+	var fewer, more []*C
 	for k := range sets {
-		fewer = append(fewer, p.load(pick(pool, order[:n])))
-		more = append(more, p.load(pick(pool, append(order[:n:n], order[n+k]))))
+		fewer = append(fewer, newClock[C](p, pick(pool, order[:n])))
+		more = append(more, newClock[C](p, pick(pool, append(order[:n:n], order[n+k]))))
 	}
 	i, j := 0, 0
 	return func(keys []string) (sum int) {
@@ -51,11 +51,12 @@ func pick(pool []entry, indexes []int) []entry {
 func buildLoop[C any, P calls[C]](p P, n int, rng *rand.Rand) func(keys []string) int {
 	es := entries(n, rng)
 	rng.Shuffle(n, func(i, j int) { es[i], es[j] = es[j], es[i] })
+	c := new(C)
 	return func(keys []string) (sum int) {
 		for range keys {
-			c := p.load(nil)
+			*c = p.load(nil)
 			for _, e := range es {
-				c = p.increment(c, e.actor, e.updated)
+				p.increment(c, e.actor, e.updated)
 			}
 			sum += int(p.count(c, es[0].actor))
 		}
@@ -68,27 +69,25 @@ func buildLoop[C any, P calls[C]](p P, n int, rng *rand.Rand) func(keys []string
 // result. Each key has its own writers. The checksum adds the orderings and the changes.
 func replicateLoop[C any, P calls[C]](p P, n int, rng *rand.Rand) func(keys []string) int {
 	pool := entries(max(4*n, 16), rng)
-	var stored [actorSets]C
+	var stored [actorSets]*C
 	var received [actorSets][]byte
 	for k := range actorSets {
 		es := pick(pool, rng.Perm(len(pool))[:n])
-		stored[k] = p.load(es)
+		stored[k] = newClock[C](p, es)
 		writer := &es[rng.IntN(n)]
 		writer.count++
 		writer.updated++
-		received[k] = p.appendTo(nil, p.load(es))
+		received[k] = p.appendTo(nil, newClock[C](p, es))
 	}
 	var dst []byte
+	theirs, merged := new(C), new(C)
 	next := 0
 	return func(keys []string) (sum int) {
 		for range keys {
-			theirs, err := p.decode(received[next])
-			if err != nil {
-				panic(err) // the input is the contender's own encoding
-			}
+			mustDecode(p.decode(theirs, received[next]))
 			sum += int(p.compare(stored[next], theirs))
-			merged, changed := p.merge(p.clone(stored[next]), theirs)
-			if changed {
+			p.clone(merged, stored[next])
+			if p.merge(merged, theirs) {
 				sum++
 			}
 			dst = p.appendTo(dst[:0], merged)

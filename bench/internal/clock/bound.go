@@ -6,11 +6,10 @@ import "github.com/clusterluck/clusterluck/vectorclock"
 // [oursCalls], but calls an empty function instead of Increment.
 type boundCalls struct{ oursCalls }
 
-func (*boundCalls) increment(c vectorclock.Clock, a actor, now int64) vectorclock.Clock {
-	if _, err := emptyIncrement(&c, a.name, now); err != nil {
+func (*boundCalls) increment(c *vectorclock.Clock, a actor, now int64) {
+	if _, err := emptyIncrement(c, a.name, now); err != nil {
 		panic(err)
 	}
-	return c
 }
 
 //go:noinline

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/syncthing/syncthing/lib/protocol"
+
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 	"github.com/clusterluck/clusterluck/vectorclock"
@@ -64,9 +66,9 @@ type writerLog struct {
 	seen map[actor]int
 }
 
-func (w writerLog) increment(c []counter, a actor, now int64) []counter {
+func (w writerLog) increment(c *[]counter, a actor, now int64) {
 	w.seen[a]++
-	return w.sliceCalls.increment(c, a, now)
+	w.sliceCalls.increment(c, a, now)
 }
 
 // A fixed writer would favor a search that probes its position first.
@@ -109,7 +111,7 @@ func TestEveryWorkloadHasEverySize(t *testing.T) {
 		listed[w.Name] = true
 	}
 	for _, n := range sizes {
-		names := []string{"compare, equal, the first time", "allocations", "encoded size per entry"}
+		names := []string{"allocations", "encoded size per entry"}
 		for _, g := range goals {
 			if g.sizeMax == 0 || n <= g.sizeMax {
 				names = append(names, g.work)
@@ -154,13 +156,17 @@ func TestStoresFindTheSameOrderings(t *testing.T) {
 func TestSyncthingMergesAndDecodes(t *testing.T) {
 	var p syncthingCalls
 	es := entries(5, rand.New(rand.NewPCG(seed, 0)))
-	a, b := p.increment(p.load(es), es[0].actor, 0), p.increment(p.load(es), es[1].actor, 0)
+	a, b := newClock[protocol.Vector](p, es), newClock[protocol.Vector](p, es)
+	p.increment(a, es[0].actor, 0)
+	p.increment(b, es[1].actor, 0)
 	if got := p.compare(a, b); got != vectorclock.Concurrent {
 		t.Errorf("two writers are %v, want concurrent", got)
 	}
 
-	merged, _ := p.merge(p.clone(a), b)
-	decoded := mustDecode(p.unmarshal(p.appendTo(nil, merged)))
+	merged, decoded := new(protocol.Vector), new(protocol.Vector)
+	p.clone(merged, a)
+	p.merge(merged, b)
+	mustDecode(p.unmarshal(decoded, p.appendTo(nil, merged)))
 	if got := [2]vectorclock.Ordering{p.compare(a, decoded), p.compare(decoded, b)}; got != [2]vectorclock.Ordering{vectorclock.Before, vectorclock.After} {
 		t.Errorf("got the orderings %v with the decoded merge, want before and after", got)
 	}

@@ -38,26 +38,25 @@ func searchID(c []idCounter, id uint64) (int, bool) {
 	return lo, lo < len(c) && c[lo].id == id
 }
 
-func (integerCalls) clone(c []idCounter) []idCounter { return slices.Clone(c) }
+func (integerCalls) clone(dst, src *[]idCounter) { *dst = slices.Clone(*src) }
 
-func (integerCalls) increment(c []idCounter, a actor, _ int64) []idCounter {
-	i, ok := searchID(c, a.id)
+func (integerCalls) increment(c *[]idCounter, a actor, _ int64) {
+	i, ok := searchID(*c, a.id)
 	if !ok {
-		c = slices.Insert(c, i, idCounter{id: a.id})
+		*c = slices.Insert(*c, i, idCounter{id: a.id})
 	}
-	c[i].count++
-	return c
+	(*c)[i].count++
 }
 
-func (p integerCalls) repeat(c []idCounter, a actor, times int) []idCounter {
+func (p integerCalls) repeat(c *[]idCounter, a actor, times int) {
 	for range times {
-		c = p.increment(c, a, 0)
+		p.increment(c, a, 0)
 	}
-	return c
 }
 
-// merge updates a in place unless b has an actor that a lacks.
-func (integerCalls) merge(a, b []idCounter) (_ []idCounter, changed bool) {
+// merge updates the entries in place unless o has an actor that c lacks.
+func (integerCalls) merge(c, o *[]idCounter) (changed bool) {
+	a, b := *c, *o
 	i := 0
 	for j := 0; j < len(b); i++ {
 		switch {
@@ -67,10 +66,11 @@ func (integerCalls) merge(a, b []idCounter) (_ []idCounter, changed bool) {
 			}
 			j++
 		case i == len(a) || a[i].id > b[j].id:
-			return unionIDs(a, b, i, j), true
+			*c = unionIDs(a, b, i, j)
+			return true
 		}
 	}
-	return a, changed
+	return changed
 }
 
 // unionIDs returns a new slice with a[:i] followed by the merge of a[i:] and b[j:].
@@ -93,7 +93,8 @@ func unionIDs(a, b []idCounter, i, j int) []idCounter {
 	return append(append(out, a[i:]...), b[j:]...)
 }
 
-func (integerCalls) compare(a, b []idCounter) vectorclock.Ordering {
+func (integerCalls) compare(c, o *[]idCounter) vectorclock.Ordering {
+	a, b := *c, *o
 	ahead, behind := false, false
 	i, j := 0, 0
 	for i < len(a) && j < len(b) {
@@ -120,39 +121,40 @@ func (integerCalls) compare(a, b []idCounter) vectorclock.Ordering {
 	return vectorclock.OrderingOf(ahead || i < len(a), behind || j < len(b))
 }
 
-func (integerCalls) count(c []idCounter, a actor) uint64 {
-	if i, ok := searchID(c, a.id); ok {
-		return c[i].count
+func (integerCalls) count(c *[]idCounter, a actor) uint64 {
+	if i, ok := searchID(*c, a.id); ok {
+		return (*c)[i].count
 	}
 	return 0
 }
 
-func (integerCalls) appendTo(dst []byte, c []idCounter) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(c)))
-	for _, x := range c {
+func (integerCalls) appendTo(dst []byte, c *[]idCounter) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(*c)))
+	for _, x := range *c {
 		dst = binary.LittleEndian.AppendUint64(dst, x.id)
 		dst = binary.AppendUvarint(dst, x.count)
 	}
 	return dst
 }
 
-func (integerCalls) decode(data []byte) ([]idCounter, error) {
+func (integerCalls) decode(dst *[]idCounter, data []byte) error {
 	const idBytes = 8
 	n, k := binary.Uvarint(data)
 	if k <= 0 || n > uint64(len(data)/idBytes) {
-		return nil, errBaseline
+		return errBaseline
 	}
 	c := make([]idCounter, n)
 	for i := range c {
 		if data = data[k:]; len(data) < idBytes {
-			return nil, errBaseline
+			return errBaseline
 		}
 		c[i].id, data = binary.LittleEndian.Uint64(data), data[idBytes:]
 		if c[i].count, k = binary.Uvarint(data); k <= 0 || i > 0 && c[i].id <= c[i-1].id {
-			return nil, errBaseline
+			return errBaseline
 		}
 	}
-	return c, nil
+	*dst = c
+	return nil
 }
 
-func (p integerCalls) unmarshal(data []byte) ([]idCounter, error) { return p.decode(data) }
+func (p integerCalls) unmarshal(dst *[]idCounter, data []byte) error { return p.decode(dst, data) }

@@ -20,30 +20,28 @@ func (mapCalls) load(es []entry) mapClock {
 	return c
 }
 
-func (mapCalls) clone(c mapClock) mapClock { return maps.Clone(c) }
+func (mapCalls) clone(dst, src *mapClock) { *dst = maps.Clone(*src) }
 
-func (mapCalls) increment(c mapClock, a actor, _ int64) mapClock {
-	c[a.name]++
-	return c
-}
+func (mapCalls) increment(c *mapClock, a actor, _ int64) { (*c)[a.name]++ }
 
-func (m mapCalls) repeat(c mapClock, a actor, times int) mapClock {
+func (m mapCalls) repeat(c *mapClock, a actor, times int) {
 	for range times {
-		c = m.increment(c, a, 0)
+		m.increment(c, a, 0)
 	}
-	return c
 }
 
-func (mapCalls) merge(a, b mapClock) (_ mapClock, changed bool) {
+func (mapCalls) merge(c, o *mapClock) (changed bool) {
+	a, b := *c, *o
 	for name, n := range b {
 		if a[name] < n {
 			a[name], changed = n, true
 		}
 	}
-	return a, changed
+	return changed
 }
 
-func (mapCalls) compare(a, b mapClock) vectorclock.Ordering {
+func (mapCalls) compare(c, o *mapClock) vectorclock.Ordering {
+	a, b := *c, *o
 	ahead, behind := false, false
 	for name, n := range a {
 		switch m := b[name]; {
@@ -68,19 +66,19 @@ func (mapCalls) compare(a, b mapClock) vectorclock.Ordering {
 	return vectorclock.OrderingOf(ahead, behind)
 }
 
-func (mapCalls) count(c mapClock, a actor) uint64 { return c[a.name] }
+func (mapCalls) count(c *mapClock, a actor) uint64 { return (*c)[a.name] }
 
-func (mapCalls) appendTo(dst []byte, c mapClock) []byte {
-	data, err := json.Marshal(c)
+func (mapCalls) appendTo(dst []byte, c *mapClock) []byte {
+	data, err := json.Marshal(*c)
 	if err != nil {
 		panic(err) // a map of numbers always encodes
 	}
 	return append(dst, data...)
 }
 
-func (mapCalls) decode(data []byte) (c mapClock, err error) {
-	err = json.Unmarshal(data, &c)
-	return c, err
+func (mapCalls) decode(dst *mapClock, data []byte) error {
+	*dst = nil // package json would add to the old entries
+	return json.Unmarshal(data, dst)
 }
 
-func (m mapCalls) unmarshal(data []byte) (mapClock, error) { return m.decode(data) }
+func (m mapCalls) unmarshal(dst *mapClock, data []byte) error { return m.decode(dst, data) }

@@ -17,9 +17,9 @@ func retained(n int) report.Work {
 	name := fmt.Sprintf("memory after a clone and a merge, over that after decoding, %d entries", n)
 	run := func() ([]report.Row, error) {
 		var calls oursCalls
-		es := entries(n, rand.New(rand.NewPCG(seed, uint64(n))))
-		data := calls.appendTo(nil, calls.load(es))
-		newer := calls.increment(calls.load(es), es[0].actor, es[0].updated)
+		rng := rand.New(rand.NewPCG(seed, uint64(n)))
+		own, newer := halfNew[vectorclock.Clock](&calls, entries(n, rng), rng) // their merge shares no slice
+		data := calls.appendTo(nil, own)
 
 		start := measure.Heap()
 		store := make([]vectorclock.Clock, 100_000/n)
@@ -31,7 +31,7 @@ func retained(n int) report.Work {
 		decoded := measure.Heap() - start
 		for i := range store {
 			store[i] = store[i].Clone()
-			store[i].Merge(&newer)
+			store[i].Merge(newer)
 		}
 		written := measure.Heap() - start
 		runtime.KeepAlive(store)

@@ -26,7 +26,7 @@ func operationWorks(env report.Env) []report.Work {
 	var ws []report.Work
 	for _, op := range []operation{
 		{"MarshalJSON", "encoding/json of a map", marshalJSONCalls, 2},
-		{"UnmarshalJSON", "encoding/json of a map", unmarshalJSONCalls, 0.55},
+		{"UnmarshalJSON", "encoding/json of a map", unmarshalJSONCalls, 1},
 		{"repeated PutAck", "Context and Put", putAckCalls, 1},
 	} {
 		ws = append(ws, op.work(env, 3), op.work(env, 30))

@@ -17,34 +17,29 @@ func (*oursCalls) load(es []entry) (c vectorclock.Clock) {
 	return c
 }
 
-func (*oursCalls) clone(c vectorclock.Clock) vectorclock.Clock { return c.Clone() }
+func (*oursCalls) clone(dst, src *vectorclock.Clock) { *dst = src.Clone() }
 
-func (*oursCalls) increment(c vectorclock.Clock, a actor, now int64) vectorclock.Clock {
+func (*oursCalls) increment(c *vectorclock.Clock, a actor, now int64) {
 	if _, err := c.Increment(a.name, now); err != nil {
 		panic(err)
 	}
-	return c
 }
 
-func (*oursCalls) repeat(c vectorclock.Clock, a actor, times int) vectorclock.Clock {
+func (*oursCalls) repeat(c *vectorclock.Clock, a actor, times int) {
 	for i := range times {
 		if _, err := c.Increment(a.name, int64(i)); err != nil {
 			panic(err)
 		}
 	}
-	return c
 }
 
-func (*oursCalls) merge(a, b vectorclock.Clock) (vectorclock.Clock, bool) {
-	changed := a.Merge(&b)
-	return a, changed
-}
+func (*oursCalls) merge(c, o *vectorclock.Clock) (changed bool) { return c.Merge(o) }
 
-func (*oursCalls) compare(a, b vectorclock.Clock) vectorclock.Ordering { return a.Compare(&b) }
+func (*oursCalls) compare(c, o *vectorclock.Clock) vectorclock.Ordering { return c.Compare(o) }
 
-func (*oursCalls) count(c vectorclock.Clock, a actor) uint64 { return c.Count(a.name) }
+func (*oursCalls) count(c *vectorclock.Clock, a actor) uint64 { return c.Count(a.name) }
 
-func (*oursCalls) appendTo(dst []byte, c vectorclock.Clock) []byte {
+func (*oursCalls) appendTo(dst []byte, c *vectorclock.Clock) []byte {
 	dst, err := c.AppendBinary(dst)
 	if err != nil {
 		panic(err) // it never fails
@@ -52,9 +47,12 @@ func (*oursCalls) appendTo(dst []byte, c vectorclock.Clock) []byte {
 	return dst
 }
 
-func (o *oursCalls) decode(data []byte) (vectorclock.Clock, error) { return o.decoder.Decode(data) }
+func (o *oursCalls) decode(dst *vectorclock.Clock, data []byte) (err error) {
+	*dst, err = o.decoder.Decode(data)
+	return err
+}
 
-func (*oursCalls) unmarshal(data []byte) (c vectorclock.Clock, err error) {
-	err = c.UnmarshalBinary(data)
-	return c, err
+func (*oursCalls) unmarshal(dst *vectorclock.Clock, data []byte) error {
+	*dst = vectorclock.Clock{} // UnmarshalBinary would reuse the old names
+	return dst.UnmarshalBinary(data)
 }

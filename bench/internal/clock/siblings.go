@@ -28,7 +28,7 @@ func siblingsWorks(env report.Env) []report.Work {
 		label   string
 		writers int
 		limit   float64
-	}{{"1 writer", 1, 120}, {"3 writers", 3, 200}, {"10 writers", 10, 420}} {
+	}{{"1 writer", 1, 120}, {"3 writers", 3, 160}, {"10 writers", 10, 280}} {
 		ws = append(ws,
 			siblingsSize("memory of Siblings, written, "+g.label, keys, g.writers, g.limit, writeKey),
 			siblingsSize("memory of Siblings, decoded and read, "+g.label, keys, g.writers, g.limit, loadKey))

@@ -41,26 +41,25 @@ func searchName(c []counter, name string) (int, bool) {
 	return lo, lo < len(c) && c[lo].name == name
 }
 
-func (sliceCalls) clone(c []counter) []counter { return slices.Clone(c) }
+func (sliceCalls) clone(dst, src *[]counter) { *dst = slices.Clone(*src) }
 
-func (sliceCalls) increment(c []counter, a actor, _ int64) []counter {
-	i, ok := searchName(c, a.name)
+func (sliceCalls) increment(c *[]counter, a actor, _ int64) {
+	i, ok := searchName(*c, a.name)
 	if !ok {
-		c = slices.Insert(c, i, counter{name: a.name})
+		*c = slices.Insert(*c, i, counter{name: a.name})
 	}
-	c[i].count++
-	return c
+	(*c)[i].count++
 }
 
-func (s sliceCalls) repeat(c []counter, a actor, times int) []counter {
+func (s sliceCalls) repeat(c *[]counter, a actor, times int) {
 	for range times {
-		c = s.increment(c, a, 0)
+		s.increment(c, a, 0)
 	}
-	return c
 }
 
-// merge updates a in place unless b has an actor that a lacks.
-func (sliceCalls) merge(a, b []counter) (_ []counter, changed bool) {
+// merge updates the entries in place unless o has an actor that c lacks.
+func (sliceCalls) merge(c, o *[]counter) (changed bool) {
+	a, b := *c, *o
 	i := 0
 	for j := 0; j < len(b); i++ {
 		switch {
@@ -70,10 +69,11 @@ func (sliceCalls) merge(a, b []counter) (_ []counter, changed bool) {
 			}
 			j++
 		case i == len(a) || a[i].name > b[j].name:
-			return unionNames(a, b, i, j), true
+			*c = unionNames(a, b, i, j)
+			return true
 		}
 	}
-	return a, changed
+	return changed
 }
 
 // unionNames returns a new slice with a[:i] followed by the merge of a[i:] and b[j:].
@@ -96,7 +96,8 @@ func unionNames(a, b []counter, i, j int) []counter {
 	return append(append(out, a[i:]...), b[j:]...)
 }
 
-func (sliceCalls) compare(a, b []counter) vectorclock.Ordering {
+func (sliceCalls) compare(c, o *[]counter) vectorclock.Ordering {
+	a, b := *c, *o
 	ahead, behind := false, false
 	i, j := 0, 0
 	for i < len(a) && j < len(b) {
@@ -123,16 +124,16 @@ func (sliceCalls) compare(a, b []counter) vectorclock.Ordering {
 	return vectorclock.OrderingOf(ahead || i < len(a), behind || j < len(b))
 }
 
-func (sliceCalls) count(c []counter, a actor) uint64 {
-	if i, ok := searchName(c, a.name); ok {
-		return c[i].count
+func (sliceCalls) count(c *[]counter, a actor) uint64 {
+	if i, ok := searchName(*c, a.name); ok {
+		return (*c)[i].count
 	}
 	return 0
 }
 
-func (sliceCalls) appendTo(dst []byte, c []counter) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(c)))
-	for _, x := range c {
+func (sliceCalls) appendTo(dst []byte, c *[]counter) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(*c)))
+	for _, x := range *c {
 		dst = binary.AppendUvarint(dst, uint64(len(x.name)))
 		dst = append(dst, x.name...)
 		dst = binary.AppendUvarint(dst, x.count)
@@ -142,26 +143,27 @@ func (sliceCalls) appendTo(dst []byte, c []counter) []byte {
 
 var errBaseline = errors.New("invalid baseline encoding")
 
-func (sliceCalls) decode(data []byte) ([]counter, error) {
+func (sliceCalls) decode(dst *[]counter, data []byte) error {
 	n, at := binary.Uvarint(data)
 	if at <= 0 || n > uint64(len(data)/2) {
-		return nil, errBaseline
+		return errBaseline
 	}
 	c := make([]counter, n)
 	for i := range c {
 		size, k := binary.Uvarint(data[at:])
 		if k <= 0 || size > uint64(len(data)-at-k) {
-			return nil, errBaseline
+			return errBaseline
 		}
 		at += k
 		c[i].name = string(data[at : at+int(size)])
 		at += int(size)
 		if c[i].count, k = binary.Uvarint(data[at:]); k <= 0 || i > 0 && c[i].name <= c[i-1].name {
-			return nil, errBaseline
+			return errBaseline
 		}
 		at += k
 	}
-	return c, nil
+	*dst = c
+	return nil
 }
 
-func (s sliceCalls) unmarshal(data []byte) ([]counter, error) { return s.decode(data) }
+func (s sliceCalls) unmarshal(dst *[]counter, data []byte) error { return s.decode(dst, data) }

@@ -37,7 +37,7 @@ type storeGoal struct {
 
 var storeGoals = []storeGoal{
 	{sets: 1, label: "one set"},
-	{sets: manySets, label: "16,000 sets", intoCopy: [3]float64{1.5, 1.7, 3}, intoZero: [3]float64{1.05, 1.05, 1.05}},
+	{sets: manySets, label: "16,000 sets", intoCopy: [3]float64{1.7, 2, 3}, intoZero: [3]float64{1.5, 1.5, 1.5}},
 }
 
 func storeWorks(env report.Env) []report.Work {
@@ -104,9 +104,9 @@ type storeContender struct {
 }
 
 func storeContenders() []storeContender {
-	intoCopy := func(stored vectorclock.Clock, data []byte) (vectorclock.Clock, error) {
-		err := stored.UnmarshalBinary(data)
-		return stored, err
+	intoCopy := func(dst, stored *vectorclock.Clock, data []byte) error {
+		*dst = *stored
+		return dst.UnmarshalBinary(data)
 	}
 	return []storeContender{
 		{"vectorclock", func(t *traffic) func() int { return openStore(&oursCalls{}, t, intoCopy, systemTime) }},
@@ -120,14 +120,14 @@ func systemTime() int64 { return time.Now().UnixMicro() }
 
 // plainStore returns the constructor of a store that decodes a message without the stored clock.
 func plainStore[C any, P calls[C]](p P, now func() int64) func(*traffic) func() int {
-	decode := func(_ C, data []byte) (C, error) { return p.unmarshal(data) }
+	decode := func(dst, _ *C, data []byte) error { return p.unmarshal(dst, data) }
 	return func(t *traffic) func() int { return openStore(p, t, decode, now) }
 }
 
 // openStore loads each key's clock from its encoding, as after a restart, and encodes the
 // messages. For each message, the store decodes the clock, compares it with its own, merges
 // it, records a write, and encodes the result.
-func openStore[C any, P calls[C]](p P, t *traffic, decode func(stored C, data []byte) (C, error), now func() int64) func() int {
+func openStore[C any, P calls[C]](p P, t *traffic, decode func(dst, stored *C, data []byte) error, now func() int64) func() int {
 	stored := make([]C, t.keys)
 	own := make([]actor, t.keys)
 	messages := make([][]byte, len(t.order))
@@ -135,36 +135,37 @@ func openStore[C any, P calls[C]](p P, t *traffic, decode func(stored C, data []
 	for key := range stored {
 		es := t.sets[key%len(t.sets)]
 		own[key] = es[0].actor
-		remote := p.load(es)
+		remote := newClock[C](p, es)
 		buf = p.appendTo(buf[:0], remote)
-		stored[key] = mustDecode(p.unmarshal(buf))
+		mustDecode(p.unmarshal(&stored[key], buf))
 
 		for version := range messagesPerKey {
 			writer := es[1+version%(len(es)-1)]
-			remote = p.increment(remote, writer.actor, now())
+			p.increment(remote, writer.actor, now())
 			buf = p.appendTo(buf[:0], remote)
 			messages[key*messagesPerKey+version] = append([]byte(nil), buf...)
 		}
 	}
 
+	received := new(C)
 	return func() (sum int) {
 		for _, m := range t.order {
 			key := m / messagesPerKey
-			received := mustDecode(decode(stored[key], messages[m]))
-			sum += int(p.compare(stored[key], received))
-			merged, _ := p.merge(stored[key], received)
-			stored[key] = p.increment(merged, own[key], now())
-			buf = p.appendTo(buf[:0], stored[key])
+			c := &stored[key]
+			mustDecode(decode(received, c, messages[m]))
+			sum += int(p.compare(c, received))
+			p.merge(c, received)
+			p.increment(c, own[key], now())
+			buf = p.appendTo(buf[:0], c)
 		}
 		return sum
 	}
 }
 
-func mustDecode[C any](c C, err error) C {
+func mustDecode(err error) {
 	if err != nil {
 		panic(err) // the input is the contender's own encoding
 	}
-	return c
 }
 
 // measureStores returns the CPU time per message of each of the storeContenders. Only one store

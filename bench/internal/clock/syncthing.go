@@ -53,15 +53,14 @@ func againstSyncthing(env report.Env, work string, n int) report.Work {
 // timedCalls is [oursCalls], but reads the system clock for each increment, as Syncthing does.
 type timedCalls struct{ oursCalls }
 
-func (t *timedCalls) increment(c vectorclock.Clock, a actor, _ int64) vectorclock.Clock {
-	return t.oursCalls.increment(c, a, time.Now().UnixMicro())
+func (t *timedCalls) increment(c *vectorclock.Clock, a actor, _ int64) {
+	t.oursCalls.increment(c, a, time.Now().UnixMicro())
 }
 
-func (t *timedCalls) repeat(c vectorclock.Clock, a actor, times int) vectorclock.Clock {
+func (t *timedCalls) repeat(c *vectorclock.Clock, a actor, times int) {
 	for range times {
-		c = t.increment(c, a, 0)
+		t.increment(c, a, 0)
 	}
-	return c
 }
 
 // syncthingCalls adapts Syncthing's version vector. An increment raises a count to at least
@@ -76,25 +75,27 @@ func (syncthingCalls) load(es []entry) protocol.Vector {
 	return protocol.Vector{Counters: counters}
 }
 
-func (syncthingCalls) clone(v protocol.Vector) protocol.Vector { return v.Copy() }
+func (syncthingCalls) clone(dst, src *protocol.Vector) { *dst = src.Copy() }
 
-func (syncthingCalls) increment(v protocol.Vector, a actor, _ int64) protocol.Vector {
-	return v.Update(protocol.ShortID(a.id))
+func (syncthingCalls) increment(v *protocol.Vector, a actor, _ int64) {
+	*v = v.Update(protocol.ShortID(a.id))
 }
 
-func (syncthingCalls) repeat(v protocol.Vector, a actor, times int) protocol.Vector {
+func (syncthingCalls) repeat(v *protocol.Vector, a actor, times int) {
 	for range times {
-		v = v.Update(protocol.ShortID(a.id))
+		*v = v.Update(protocol.ShortID(a.id))
 	}
-	return v
 }
 
 // merge always reports no change. Syncthing's Merge has no such result, and computing one
 // would add to its time.
-func (syncthingCalls) merge(a, b protocol.Vector) (protocol.Vector, bool) { return a.Merge(b), false }
+func (syncthingCalls) merge(v, o *protocol.Vector) (changed bool) {
+	*v = v.Merge(*o)
+	return false
+}
 
-func (syncthingCalls) compare(a, b protocol.Vector) vectorclock.Ordering {
-	switch a.Compare(b) {
+func (syncthingCalls) compare(v, o *protocol.Vector) vectorclock.Ordering {
+	switch v.Compare(*o) {
 	case protocol.Equal:
 		return vectorclock.Equal
 	case protocol.Lesser:
@@ -105,11 +106,11 @@ func (syncthingCalls) compare(a, b protocol.Vector) vectorclock.Ordering {
 	return vectorclock.Concurrent
 }
 
-func (syncthingCalls) count(v protocol.Vector, a actor) uint64 {
+func (syncthingCalls) count(v *protocol.Vector, a actor) uint64 {
 	return v.Counter(protocol.ShortID(a.id))
 }
 
-func (syncthingCalls) appendTo(dst []byte, v protocol.Vector) []byte {
+func (syncthingCalls) appendTo(dst []byte, v *protocol.Vector) []byte {
 	dst, err := proto.MarshalOptions{}.MarshalAppend(dst, v.ToWire())
 	if err != nil {
 		panic(err) // the message has only integers
@@ -117,13 +118,16 @@ func (syncthingCalls) appendTo(dst []byte, v protocol.Vector) []byte {
 	return dst
 }
 
-func (syncthingCalls) decode(data []byte) (protocol.Vector, error) {
+func (syncthingCalls) decode(dst *protocol.Vector, data []byte) error {
 	// The type of the message is internal to Syncthing, so an empty vector provides one.
 	message := new(protocol.Vector).ToWire()
 	if err := proto.Unmarshal(data, message); err != nil {
-		return protocol.Vector{}, err
+		return err
 	}
-	return protocol.VectorFromWire(message), nil
+	*dst = protocol.VectorFromWire(message)
+	return nil
 }
 
-func (s syncthingCalls) unmarshal(data []byte) (protocol.Vector, error) { return s.decode(data) }
+func (s syncthingCalls) unmarshal(dst *protocol.Vector, data []byte) error {
+	return s.decode(dst, data)
+}
