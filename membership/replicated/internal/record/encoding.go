@@ -8,8 +8,11 @@ import (
 
 var errInvalid = errors.New("invalid record")
 
+// hasDeadline is added to the length of a value that has a deadline. No value is that long.
+const hasDeadline = 1 << 27
+
 // usualHeaderLen is enough for a cell without its value, unless its numbers are very large.
-const usualHeaderLen = 24
+const usualHeaderLen = 32
 
 // Encode returns the canonical encoding of r, which is nil for the empty record.
 func (r Record) Encode() []byte {
@@ -39,9 +42,15 @@ func appendCell(data []byte, c Cell) []byte {
 	if c.Value != nil {
 		size = uint64(len(c.Value)) + 1
 	}
+	if c.Deadline != 0 {
+		size += hasDeadline
+	}
 	data = binary.BigEndian.AppendUint64(data, c.Actor.Nonce)
-	for _, n := range [...]uint64{c.Actor.Slot, c.Actor.Lane, c.Count, c.Stamp, size} {
+	for _, n := range [...]uint64{c.Actor.Slot, c.Actor.Branch, c.Count, c.Stamp, size} {
 		data = binary.AppendUvarint(data, n)
+	}
+	if c.Deadline != 0 {
+		data = binary.AppendUvarint(data, c.Deadline)
 	}
 	return append(data, c.Value...)
 }
@@ -78,13 +87,16 @@ func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 	c.Actor.Nonce, data = binary.BigEndian.Uint64(data), data[8:]
 
 	var size uint64
-	for _, field := range [...]*uint64{&c.Actor.Slot, &c.Actor.Lane, &c.Count, &c.Stamp, &size} {
-		value, n := binary.Uvarint(data)
-		padded := n > 1 && data[n-1] == 0
-		if n <= 0 || padded {
+	for _, field := range [...]*uint64{&c.Actor.Slot, &c.Actor.Branch, &c.Count, &c.Stamp, &size} {
+		if *field, data, ok = parseNumber(data); !ok {
 			return c, nil, false
 		}
-		*field, data = value, data[n:]
+	}
+	if size > hasDeadline {
+		size -= hasDeadline
+		if c.Deadline, data, ok = parseNumber(data); !ok || c.Deadline == 0 {
+			return c, nil, false
+		}
 	}
 
 	if size == 0 {
@@ -96,4 +108,13 @@ func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 	}
 	c.Value = data[:size:size] // so that a caller's append cannot reach the next cell
 	return c, data[size:], true
+}
+
+// parseNumber parses a varint in its shortest form.
+func parseNumber(data []byte) (number uint64, rest []byte, ok bool) {
+	number, n := binary.Uvarint(data)
+	if padded := n > 1 && data[n-1] == 0; n <= 0 || padded {
+		return 0, nil, false
+	}
+	return number, data[n:], true
 }

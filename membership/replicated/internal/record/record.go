@@ -17,7 +17,13 @@ type Cell struct {
 	Stamp uint64
 	// Value is nil once it was replaced or deleted, which makes the cell a tombstone.
 	Value []byte
+	// Deadline is the time at which the value expires, in milliseconds since 1970. It is 0 for a value
+	// that never does, and for a tombstone.
+	Deadline uint64
 }
+
+// Expired reports whether c has a value whose deadline is not after now.
+func (c Cell) Expired(now uint64) bool { return c.Deadline != 0 && c.Deadline <= now }
 
 // A Dot identifies one write.
 type Dot struct {
@@ -26,10 +32,10 @@ type Dot struct {
 }
 
 // An Actor writes one value of a key at a time. See [Pool.Reserve] and [Record.Put] for its parts.
-type Actor struct{ Nonce, Slot, Lane uint64 }
+type Actor struct{ Nonce, Slot, Branch uint64 }
 
 func (a Actor) compare(b Actor) int {
-	return cmp.Or(cmp.Compare(a.Nonce, b.Nonce), cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Lane, b.Lane))
+	return cmp.Or(cmp.Compare(a.Nonce, b.Nonce), cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Branch, b.Branch))
 }
 
 // Merge merges an encoded record into r, which then shares its values with data. After an error, r is unchanged.
@@ -55,7 +61,7 @@ func (r *Record) add(c Cell) {
 	own := &(*r)[i]
 	own.Stamp = max(own.Stamp, c.Stamp)
 	if c.Count > own.Count || c.Count == own.Count && c.Value == nil {
-		own.Count, own.Value = c.Count, c.Value
+		own.Count, own.Value, own.Deadline = c.Count, c.Value, c.Deadline
 	}
 }
 
@@ -73,18 +79,26 @@ func (r Record) Covers(d Dot) bool {
 func (r Record) Remove(replaced func(Dot) bool, view uint64) {
 	for i, c := range r {
 		if c.Value != nil && replaced(c.Dot) {
-			r[i].Value, r[i].Stamp = nil, view
+			r[i] = Cell{Dot: c.Dot, Stamp: view}
 		}
 	}
 }
 
-// Put adds a value, which must not be nil, in the given view. A dot supersedes the earlier values of its
-// actor, so Put uses the first lane that holds no value.
-func (r *Record) Put(d Dot, value []byte, view uint64) Cell {
-	for r.hasValueOf(d.Actor) {
-		d.Actor.Lane++
+// Expire turns the values that have expired by now into tombstones of the given view.
+func (r Record) Expire(now, view uint64) {
+	for i, c := range r {
+		if c.Expired(now) {
+			r[i] = Cell{Dot: c.Dot, Stamp: view}
+		}
 	}
-	c := Cell{Dot: d, Stamp: view, Value: value}
+}
+
+// Put adds a cell, whose value must not be nil, and returns it. A dot supersedes the earlier values of its
+// actor, so Put moves the cell to the first branch that holds no value.
+func (r *Record) Put(c Cell) Cell {
+	for r.hasValueOf(c.Actor) {
+		c.Actor.Branch++
+	}
 	r.add(c)
 	return c
 }

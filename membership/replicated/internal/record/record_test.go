@@ -24,7 +24,7 @@ func draw(rng *rand.Rand) []byte {
 	for nonce := range uint64(3) {
 		c := record.Cell{Dot: record.Dot{Actor: record.Actor{Nonce: nonce}, Count: rng.Uint64N(3)}, Stamp: rng.Uint64N(3)}
 		if rng.IntN(2) == 0 {
-			c.Value = make([]byte, c.Count)
+			c.Value, c.Deadline = make([]byte, c.Count), 1000*c.Count
 		}
 		if rng.IntN(3) > 0 {
 			r = append(r, c)
@@ -57,6 +57,7 @@ func FuzzMerge(f *testing.F) {
 	f.Add([]byte(cell[:len(cell)-1]))               // a length that lies
 	f.Add([]byte(cell[:8] + "\x80\x00" + cell[9:])) // a padded number
 	f.Add([]byte(cell[:12] + "\x00"))               // a tombstone
+	f.Add(record.Record{{Value: []byte("milk"), Deadline: 1}}.Encode())
 
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var r record.Record
