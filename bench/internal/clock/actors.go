@@ -11,13 +11,12 @@ import (
 const actorSets = 64
 
 // oneMoreLoop compares clocks of n+1 entries with clocks that lack one of their actors.
-// With one set, the same pair recurs. With more, both sides change, and a clock meets all
-// of its other partners before it meets one again.
-func oneMoreLoop[C any, P calls[C]](p P, n, sets int, rng *rand.Rand) func(keys []string) int {
-	pool := entries(n+sets, rng)
+// Both sides change, and a clock meets all of its other partners before it meets one again.
+func oneMoreLoop[C any, P calls[C]](p P, n int, rng *rand.Rand) func(keys []string) int {
+	pool := entries(n+actorSets, rng)
 	order := rng.Perm(len(pool))
 	var fewer, more []*C
-	for k := range sets {
+	for k := range actorSets {
 		fewer = append(fewer, newClock[C](p, pick(pool, order[:n])))
 		more = append(more, newClock[C](p, pick(pool, append(order[:n:n], order[n+k]))))
 	}
@@ -25,11 +24,11 @@ func oneMoreLoop[C any, P calls[C]](p P, n, sets int, rng *rand.Rand) func(keys 
 	return func(keys []string) (sum int) {
 		for range keys {
 			sum += int(p.compare(more[i], fewer[j]))
-			if i++; i < sets {
+			if i++; i < actorSets {
 				continue
 			}
 			i = 0
-			if j++; j == sets {
+			if j++; j == actorSets {
 				j = 0
 			}
 		}

@@ -48,7 +48,7 @@ func TestLoopsComputeTheirWorkloads(t *testing.T) {
 	for work, want := range map[string]int{
 		compareEqual: 0, compareAhead: 7 * 2, compareConcurrent: 7 * 3, incrementOwn: count + 7,
 		mergeNothing: 0, mergeOne: 7, mergeHalf: 7, mergeOthers: 7, cloneOnly: count,
-		compareOneMore: 7 * 2, compareNewPairs: 7 * 2, compareOthers: 7 * 3, mergeSubset: 0, build: 7, replicate: 7 * (1 + 1),
+		compareOneMore: 7 * 2, compareOthers: 7 * 3, mergeSubset: 0, build: 7, replicate: 7 * (1 + 1),
 		cloneWrite: 1, cloneWriteTwo: 2,
 		decode: count, unmarshal: count, decodeCold: 0, // the seventh clock has other actors
 	} {
