@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
@@ -234,6 +236,24 @@ func (a Admin) Pause(ctx context.Context, kind string) error {
 func (a Admin) Resume(ctx context.Context, kind string) error {
 	_, err := a.do(ctx, admin.ResumeEvent, admin.Request{Kind: kind})
 	return err
+}
+
+// Paused reports whether a kind is paused. It makes the hosts read that from their store, so unlike Stats.Paused
+// it sees a recent [StoreAdmin.Pause]. The error wraps [ErrIncomplete] if no host could.
+func (a Admin) Paused(ctx context.Context, kind string) (bool, error) {
+	if _, err := a.do(ctx, admin.ReloadPauseEvent, admin.Request{Kind: kind}); err != nil {
+		return false, err
+	}
+	census, err := membership.Operator{Kernel: a.Kernel, Node: a.Node}.Census(ctx)
+	if err != nil {
+		return false, fmt.Errorf("entity: %w", err)
+	}
+	for _, member := range census {
+		if slices.ContainsFunc(member.Kinds, func(k Stats) bool { return k.Kind == kind && k.Paused }) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used

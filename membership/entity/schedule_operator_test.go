@@ -30,6 +30,10 @@ func (m *billingModel) operate(r *rand.Rand, n int) {
 		{"drop-messages", m.dropMessages},
 		{"retry", m.retry},
 		{"retry-all", m.retryAll},
+		{"export-twice", m.exportTwice},
+		{"export-pause", m.pauseDuringExport},
+		{"export-kill", m.killExport},
+		{"import", m.reimport},
 	}
 	ctx, cancel := context.WithTimeout(m.s.t.Context(), 5*time.Second)
 	defer cancel()
@@ -77,6 +81,15 @@ func (m *billingModel) insist(name string, command func(context.Context, entity.
 // pause pauses the kind for a moment.
 func (m *billingModel) pause(ctx context.Context, a entity.Admin, r *rand.Rand) error {
 	defer m.resume()
+	if err := m.beginPause(ctx, a); err != nil {
+		return err
+	}
+	elapse(time.Duration(r.IntN(1500)) * time.Millisecond)
+	return nil
+}
+
+// beginPause pauses the kind. The caller must resume it, even after an error.
+func (m *billingModel) beginPause(ctx context.Context, a entity.Admin) error {
 	calm := m.s.watchOutages()
 	if err := a.Pause(ctx, customerKind); err != nil {
 		return err
@@ -84,7 +97,6 @@ func (m *billingModel) pause(ctx context.Context, a entity.Admin, r *rand.Rand) 
 	if calm() {
 		m.update(func() { m.paused = time.Now() })
 	}
-	elapse(time.Duration(r.IntN(1500)) * time.Millisecond)
 	return nil
 }
 

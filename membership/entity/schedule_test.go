@@ -93,8 +93,8 @@ func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
 // kind, which has small limits and long handlers, and calls a service with a rate limit.
 //
 // With methods and a store, a third kind bills customers through Enqueue, delays, request IDs and alarms, in
-// two releases, while an operator pauses, drops, retries, rewrites and erases. Such a schedule ends with a
-// rollback of all hosts and a restore. No invoice may be lost, or charged twice.
+// two releases, while an operator pauses, drops, retries, rewrites, erases, exports and imports, and exports are killed.
+// Such a schedule ends with a rollback of all hosts and a restore. No invoice may be lost, or charged twice.
 //
 // Each call, message and alarm must run once, unless [runLedger] finds a cause for another run.
 //
@@ -164,7 +164,8 @@ type schedule struct {
 	t            *testing.T
 	rand         *rand.Rand // only for the test's goroutine
 	cluster      *clustertest.Cluster
-	client       *membership.Cluster        // hosts nothing, and never stops
+	client       *membership.Cluster // hosts nothing, and never stops
+	cookie       string
 	kind         entity.Kind[scheduleState] // of the hosts that start from now on, without handlers
 	store        *faultyStore               // unused in memory mode
 	path         queuePath
@@ -222,6 +223,9 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 		c.Logger = slog.New(slog.NewTextHandler(scheduleLog{s}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		if !disks {
 			c.Dir = ""
+		}
+		if s.cookie == "" {
+			s.cookie = c.Cookie
 		}
 	}}.New(t, 1)
 	s.client, s.began = s.cluster.Node("n1"), s.runs.began

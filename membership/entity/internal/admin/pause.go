@@ -8,6 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
+// ReloadPauseEvent makes the hosts of a kind read its pause from their store. Reply.Found reports that one has.
+const ReloadPauseEvent = "reload-pause"
+
 // toAllTimed forwards a request to every member, with the time that orders it among others.
 func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Reply, error) {
 	q.At = time.Now().UnixMicro()
@@ -26,6 +29,15 @@ func (h *Host) handlePause(ctx context.Context, q Request) (Reply, error) {
 
 func (h *Host) handleResume(ctx context.Context, q Request) (Reply, error) {
 	return Reply{}, h.setPaused(ctx, false, q.At)
+}
+
+func (h *Host) handleReloadPause(ctx context.Context, _ Request) (Reply, error) {
+	if h.Pause != nil {
+		if err := h.Pause.Refresh(ctx); err != nil {
+			return Reply{}, err
+		}
+	}
+	return Reply{Found: true}, nil
 }
 
 func (h *Host) setPaused(ctx context.Context, paused bool, at int64) error {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -90,9 +89,9 @@ func (im *importer) run(ctx context.Context, paths []string) error {
 		}
 		im.sources = append(im.sources, source)
 	}
-	return askGateway(ctx, im.env, func(_ context.Context, c *client.Client, a entity.Admin) error {
+	return askEntities(ctx, im.env, func(_ context.Context, a entity.Admin) error {
 		im.admin = a
-		im.pause = importPause{env: im.env, admin: a, db: c.Database(), onlyEmpty: !im.target.all && !im.messages}
+		im.pause = importPause{env: im.env, admin: a, onlyEmpty: !im.target.all && !im.messages}
 		err := im.importAll(ctx)
 		// An import of one kind's states always resumes, because scripts repeat it until it succeeds, and do nothing more.
 		if err != nil && im.sent && (im.target.all || im.messages) {

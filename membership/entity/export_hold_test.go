@@ -1,0 +1,247 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// beginExport runs a default export up to its first value. finish runs the rest.
+func beginExport(t *testing.T, a entity.Admin, kind string) (finish func() error) {
+	t.Helper()
+	next, stop := iter.Pull2(a.Export(t.Context(), []string{kind}, entity.ExportOptions{}))
+	t.Cleanup(stop)
+	if _, err, ok := next(); err != nil || !ok {
+		t.Fatalf("the export has no first value: %v", err)
+	}
+	return func() error {
+		for {
+			if _, err, ok := next(); err != nil || !ok {
+				return err
+			}
+		}
+	}
+}
+
+// withExportedBank runs test on two stored hosts, while an export through n1 waits after its first value.
+// The key "a" has sent 5 to "b" since then.
+func withExportedBank(t *testing.T, test func(t *testing.T, b *bank, finish func() error)) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		finish := beginExport(t, b.admin(), "account")
+		b.pay("a", "b", 5)
+		test(t, b, finish)
+	})
+}
+
+func TestExportSuspendsDeliveryUntilItEnds(t *testing.T) {
+	withExportedBank(t, func(t *testing.T, b *bank, finish func() error) {
+		elapse(3 * pause.HoldTime)
+		b.wantBalance("b", 0)
+		if paused, err := b.admin().Paused(t.Context(), "account"); paused || err != nil {
+			t.Errorf("Paused = %t, %v during an export, want false", paused, err)
+		}
+		b.succeed(finish())
+		elapse(5 * time.Second)
+		b.wantBalance("b", 5)
+	})
+}
+
+func TestExportKeepsAPauseThatBeganMeanwhile(t *testing.T) {
+	withExportedBank(t, func(t *testing.T, b *bank, finish func() error) {
+		b.pause()
+		b.succeed(finish())
+		elapse(time.Minute)
+		b.wantBalance("b", 0)
+	})
+}
+
+func TestExportOutlastsAResumption(t *testing.T) {
+	withExportedBank(t, func(t *testing.T, b *bank, finish func() error) {
+		b.pause()
+		b.resume()
+		elapse(time.Minute)
+		b.wantBalance("b", 0)
+		b.succeed(finish())
+	})
+}
+
+func TestExportsOverlap(t *testing.T) {
+	withExportedBank(t, func(t *testing.T, b *bank, finishFirst func() error) {
+		finishSecond := beginExport(t, b.admin(), "account")
+		b.succeed(finishFirst())
+		elapse(time.Minute)
+		b.wantBalance("b", 0)
+		b.succeed(finishSecond())
+		elapse(5 * time.Second)
+		b.wantBalance("b", 5)
+	})
+}
+
+func TestDeliveryContinuesAfterAnExportIsKilled(t *testing.T) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		process := b.AddClient("exporter")
+		b.WaitAgree()
+		finish := beginExport(t, entity.Admin{Kernel: process.Kernel(), Node: "n1"}, "account")
+		b.pay("a", "b", 5)
+
+		process.Kernel().Abort()
+		elapse(pause.HoldTime + 5*time.Second)
+		b.wantBalance("b", 5)
+		if finish() == nil {
+			t.Error("the export has succeeded")
+		}
+	})
+}
+
+// A host that starts lacks the hold. Only an operator's pause keeps it from delivering.
+func TestExportFailsIfAHostStartsUnlessPaused(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		paused, stops bool
+		want          error
+	}{
+		{name: "running", want: entity.ErrIncomplete},
+		{name: "stopped again", stops: true, want: entity.ErrIncomplete},
+		{name: "paused", paused: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				b.deposit("a", 5, 5)
+				if tt.paused {
+					b.pause()
+				}
+				finish := beginExport(t, b.admin(), "account")
+				newcomer := b.Add("n3")
+				b.succeed(newcomer.Meet(t.Context(), b.Node("n1").Addr()))
+				b.start(newcomer)
+				elapse(2 * time.Second)
+				if tt.stops {
+					b.drain("n3")
+					b.hosts["n3"].Close()
+					elapse(2 * time.Second)
+				}
+				if err := finish(); !errors.Is(err, tt.want) {
+					t.Errorf("got the error %v, want %v", err, tt.want)
+				}
+			})
+		})
+	}
+}
+
+func TestExportBesideAHostWithoutHoldsNeedsAPause(t *testing.T) {
+	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
+		deploy(d, billings(new(lineLog)))
+		old, paused := d.nodes[1], false
+		gateway, err := genserver.Start(old.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, admin.PauseEvent, func(context.Context, genserver.From, admin.Request) (admin.Reply, error) {
+				paused = true
+				return admin.Reply{}, nil
+			})
+			genserver.Handle(s, admin.QuietEvent, func(context.Context, genserver.From, admin.Request) (r admin.Reply, _ error) {
+				if !paused {
+					r.Outcome = protocol.OutcomeOf(transport.ErrBadRequest)
+				}
+				return r, nil
+			})
+			return nil
+		})
+		d.must(err)
+		defer gateway.Kill()
+		const key = "$clusterluck/entity/plan"
+		self, _ := d.nodes[0].Member(d.nodes[0].ID())
+		d.must(old.SetMetaKeys(t.Context(), map[string]string{key: self.Meta[key]}))
+		elapse(5 * time.Second)
+
+		_, err = d.export(entity.ExportOptions{})
+		if !errors.Is(err, entity.ErrOldHost) || !strings.Contains(err.Error(), `pause kind "plan" before`) {
+			t.Errorf("without a pause: got the error %v", err)
+		}
+		d.must(d.Pause(t.Context(), "plan"))
+		_, err = d.export(entity.ExportOptions{})
+		d.must(err)
+	})
+}
+
+// exportedTotal returns the sum of the balances in a default export.
+func (b *bank) exportedTotal() (total int, _ error) {
+	for x, err := range b.admin().Export(b.t.Context(), []string{"account"}, entity.ExportOptions{}) {
+		if err != nil {
+			return total, err
+		}
+		var a account
+		b.succeed(wire.Unmarshal(x.State.(entity.CBOR), &a))
+		total += a.Balance
+	}
+	return total, nil
+}
+
+func TestExportInMemoryHasTheEffectsOfPendingMessages(t *testing.T) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		b.duringDeposits(func(tx *accountTx) error {
+			elapse(time.Second)
+			return nil
+		})
+		b.pay("a", "b", 5)
+		if total, err := b.exportedTotal(); total != 5 || err != nil {
+			t.Errorf("the export has a total of %d, with the error %v, want 5", total, err)
+		}
+	})
+}
+
+func TestExportInMemorySucceedsWhileMessagesFlow(t *testing.T) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 1000, 1000)
+		b.duringDeposits(func(*accountTx) error {
+			elapse(300 * time.Millisecond) // so that some message is always pending
+			return nil
+		})
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := range 100 {
+				b.pay("a", fmt.Sprint("k", i), 1)
+				elapse(100 * time.Millisecond)
+			}
+		}()
+		elapse(time.Second)
+
+		began := time.Now()
+		if _, err := b.exportedTotal(); err != nil || time.Since(began) > 5*time.Second {
+			t.Errorf("the export took %v, with the error %v", time.Since(began), err)
+		}
+		<-done
+	})
+}
+
+func TestExportInMemoryFailsForAMessageThatWaits(t *testing.T) {
+	for name, obstruct := range map[string]func(*bank){
+		"paused":    (*bank).pause,
+		"postponed": func(b *bank) { b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Hour) }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				b.deposit("a", 5, 5)
+				obstruct(b)
+				b.pay("a", "b", 5)
+				if _, err := b.exportedTotal(); !errors.Is(err, entity.ErrIncomplete) {
+					t.Errorf("got the error %v, want ErrIncomplete", err)
+				}
+			})
+		})
+	}
+}

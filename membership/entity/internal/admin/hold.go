@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// The events with which an export suspends delivery. Request.Name is the ID of its hold.
+const (
+	// HoldEvent begins a hold. Reply.Hosts names the hosts that have it.
+	HoldEvent = "hold"
+
+	// RenewHoldEvent extends a hold by pause.HoldTime.
+	RenewHoldEvent = "renew-hold"
+
+	// ReleaseHoldEvent ends a hold.
+	ReleaseHoldEvent = "release-hold"
+
+	// QuietEvent returns when the hosts of a kind have finished their messages and alarms. Each must have the
+	// hold, or be paused if the request names none. Reply.Hosts names the hosts that have appeared during the hold.
+	QuietEvent = "quiet"
+)
+
+// toAllReplicas is like toAll, but fails if an instance outside the cluster may be running a handler.
+func (g *Gateway) toAllReplicas(ctx context.Context, event string, q Request) (Reply, error) {
+	if err := g.checkReplicas(q.Kind, func(membership.Replica) bool { return true }); err != nil {
+		return Reply{}, err
+	}
+	return g.toAll(ctx, event, q)
+}
+
+func (h *Host) handleHold(_ context.Context, q Request) (Reply, error) {
+	if h.Pause != nil {
+		h.Pause.Hold(q.Name)
+	}
+	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}}, nil
+}
+
+func (h *Host) handleRenewHold(_ context.Context, q Request) (Reply, error) {
+	if h.Pause != nil {
+		h.Pause.Renew(q.Name)
+	}
+	return Reply{}, nil
+}
+
+func (h *Host) handleReleaseHold(_ context.Context, q Request) (Reply, error) {
+	if h.Pause != nil {
+		h.Pause.Release(q.Name)
+	}
+	return Reply{}, nil
+}
+
+func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
+	if h.Pause == nil {
+		return Reply{}, nil
+	}
+	arrivals, held := h.Pause.Arrivals(q.Name)
+	switch {
+	case q.Name == "" && !h.Pause.Paused():
+		return Reply{}, fmt.Errorf("%w: kind %q must be paused while its messages are exported", transport.ErrBadRequest, h.Kind)
+	case q.Name != "" && !held:
+		return Reply{}, fmt.Errorf("kind %q may have delivered messages, because its host has started during the export, or has lost contact with it", h.Kind)
+	}
+
+	var backoff flow.Backoff
+	for h.Outbox.Delivering() {
+		if !backoff.Wait(ctx, flow.PollMax, nil) {
+			return Reply{}, fmt.Errorf("%w: a message or an alarm of kind %q is still running", transport.ErrTimeout, h.Kind)
+		}
+	}
+	return Reply{Hosts: arrivals}, nil
+}
