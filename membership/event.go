@@ -87,6 +87,14 @@ const (
 	StoreFailed EventKind = "store-failed"
 	// StoreRecovered reports that all kinds on this node can use their store again.
 	StoreRecovered EventKind = "store-recovered"
+	// ReplicatedCreated reports that a replicated store was created, with this node as a member. Why names the
+	// store, its copies and its nodes.
+	ReplicatedCreated EventKind = "replicated-created"
+	// ReplicatedMoving reports that a replicated store of this node has begun a handoff, or has changed the
+	// target of one. Why names the store and that target.
+	ReplicatedMoving EventKind = "replicated-moving"
+	// ReplicatedMoved reports the end of a handoff. Why names the store, its copies and its nodes.
+	ReplicatedMoved EventKind = "replicated-moved"
 	// Relayed reports that the connection to Node now passes through the member By,
 	// because the direct path is broken. See Config.NoRelay.
 	Relayed EventKind = "relayed"

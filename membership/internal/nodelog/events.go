@@ -43,6 +43,10 @@ var eventLines = map[string]EventLine{
 	"relayed":         {slog.LevelWarn, "member is connected through a relay; check the network between the two nodes"},
 	"unreachable":     {slog.LevelWarn, "member is alive, but this node cannot connect to it"},
 	"direct":          {slog.LevelInfo, "member is connected directly again"},
+
+	"replicated-created": {slog.LevelInfo, "a replicated store was created"},
+	"replicated-moving":  {slog.LevelInfo, "a replicated store began a handoff"},
+	"replicated-moved":   {slog.LevelInfo, "a replicated store finished its handoff"},
 }
 
 // LineOf returns the line of a kind of event. That of an unknown kind has the level Info, and no message.
