@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"context"
 	"log"
+	"os"
+	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/replicated"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -47,6 +50,21 @@ func ExampleStore_Put() {
 	}
 	if _, err := store.Put(ctx, "cart", version, cart); err != nil {
 		log.Fatal(err)
+	}
+}
+
+// A front end keeps its sessions in the store of other nodes, which delete each one after half an hour.
+func ExampleNewClient() {
+	ctx := context.Background()
+	node, err := membership.Start(ctx, membership.Config{Client: true, Join: []string{"10.0.0.7:7022"}, Cookie: os.Getenv("COOKIE")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+
+	sessions := replicated.NewClient(node, "kv")
+	if err := sessions.SetUntil(ctx, "session:42", []byte("ada"), time.Now().Add(30*time.Minute)); err != nil {
+		log.Print(err)
 	}
 }
 
