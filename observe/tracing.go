@@ -44,6 +44,9 @@ const (
 // of the node at the other end. The span of a long poll, such as one of an entity's watch, has
 // clusterluck.long_poll, and does not fail when its caller stops waiting.
 //
+// A request to a replicated store is one call, such as "kv/get", which has a server span only if a client makes it.
+// The polls and batches that its replicas exchange have no spans.
+//
 // The span context travels as W3C Trace Context, in the keys "traceparent" and
 // "tracestate" of [genserver.WithTrace], whatever the global propagator is. Other keys
 // are preserved. Baggage is not sent, and tracestate is cut to the entries that fit in
@@ -66,6 +69,9 @@ type tracer struct {
 }
 
 func (t *tracer) outgoing(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+	if inBackground(ctx) {
+		return ctx, nil, nil
+	}
 	kind := trace.SpanKindProducer
 	if r.Call {
 		kind = trace.SpanKindClient
@@ -83,6 +89,10 @@ func (t *tracer) outgoing(ctx context.Context, r transport.RequestInfo) (context
 }
 
 func (t *tracer) incoming(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+	if inBackground(ctx) {
+		return ctx, nil, nil
+	}
+
 	// Only the request identifies its sender: a span in ctx may be one of the server's.
 	sender := trace.SpanContextFromContext(
 		propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier(genserver.Trace(ctx))))
@@ -95,6 +105,10 @@ func (t *tracer) incoming(ctx context.Context, r transport.RequestInfo) (context
 	ctx, done := t.start(ctx, r, &t.received, options...)
 	return ctx, done, nil
 }
+
+// inBackground reports whether package replicated has marked a request as part of its protocol. Such a poll or
+// batch belongs to no caller, so its span would be a trace of its own.
+func inBackground(ctx context.Context) bool { return genserver.Trace(ctx)["$background"] != "" }
 
 // newTraceFrom returns the options of a span that starts a trace, and links to sender if that is valid.
 func newTraceFrom(sender trace.SpanContext) []trace.SpanStartOption {
