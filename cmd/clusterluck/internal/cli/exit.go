@@ -29,7 +29,7 @@ const ExitCodes = `Exit codes:
   2    usage: invalid flag, argument or file
   3    unreachable: nothing is listening, or the host is unknown
   4    refused: wrong cookie, insufficient role, failed TLS handshake, or a version that is too old
-  5    not found: the node, server, entity or file does not exist
+  5    not found: the node, server, entity, key or file does not exist
   6    degraded: members are down or disagree, a result lacks a host, or a restart is unsafe
   7    timed out
   130  interrupted

@@ -3,12 +3,11 @@ package entities
 import (
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"strings"
 	"testing"
-	"testing/iotest"
 
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/exportfile"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -67,22 +66,8 @@ func TestLongLineDoesNotHideATruncation(t *testing.T) {
 		}
 		x.states++
 	}
-	if err := x.checkComplete(nil); !errors.Is(err, errTruncated) {
+	if err := x.checkComplete(nil); !errors.Is(err, exportfile.ErrTruncated) {
 		t.Errorf("got error %v, want a truncation", err)
-	}
-}
-
-func TestLineCutterKeepsTheNumbersOfLines(t *testing.T) {
-	for text, want := range map[string]string{
-		"abc\r\nd":         "abc\r\nd",
-		"abcd\n\ne":        "abc\n\ne",
-		"abcdef\r\n\r\ng":  "abc\n\r\ng",
-		"abcdef\r\rghijkl": "abc\n\rghi\n",
-	} {
-		got, err := io.ReadAll(&lineCutter{source: iotest.OneByteReader(strings.NewReader(text)), limit: 3})
-		if string(got) != want || err != nil {
-			t.Errorf("%q reads as %q, %v, want %q", text, got, err, want)
-		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/exportfile"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -127,7 +128,7 @@ func TestMalformedExportIsRefusedWithItsLine(t *testing.T) {
 		good + `{"key":"b","state":1,"total":1}`:   "lines were added",
 		"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03": "compressed with gzip",
 	} {
-		if _, err := readExport(exportReader{}, text); err == nil || errors.Is(err, errTruncated) || !strings.Contains(err.Error(), want) {
+		if _, err := readExport(exportReader{}, text); err == nil || errors.Is(err, exportfile.ErrTruncated) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got error %v, want %q", text, err, want)
 		}
 	}

@@ -82,10 +82,10 @@ func (im *importer) run(ctx context.Context, paths []string) error {
 		if err != nil {
 			return err
 		}
-		defer source.close()
+		defer source.Close()
 		source.reader.partial = im.partial
 		if err := source.preview(ctx, im.expect); err != nil {
-			return fmt.Errorf("%s: %w; nothing was imported", source.name, err)
+			return fmt.Errorf("%s: %w; nothing was imported", source.Name, err)
 		}
 		im.sources = append(im.sources, source)
 	}
@@ -186,9 +186,9 @@ func (im *importer) importSource(ctx context.Context, source *importSource) erro
 	case failure != nil:
 		return fmt.Errorf("the import stopped after %v, and can be run again: %w", im.counts, failure)
 	case err != nil && im.counts.Written+im.counts.Messages == 0:
-		return fmt.Errorf("%s: %w; nothing was imported", source.name, err)
+		return fmt.Errorf("%s: %w; nothing was imported", source.Name, err)
 	case err != nil:
-		return fmt.Errorf("%s: %w; the import stopped after %v", source.name, err, im.counts)
+		return fmt.Errorf("%s: %w; the import stopped after %v", source.Name, err, im.counts)
 	case !source.reader.exact && !source.reader.endsLong && !im.partial:
 		im.env.Note(`the export has no "total" (it was filtered, or an earlier release wrote it), so a missing line would go unnoticed`)
 	}
@@ -217,7 +217,7 @@ func (im *importer) add(s exportedState) error {
 	if s.suspect != "" && !im.suspected {
 		im.suspected = true
 		im.env.Note(`%s: line %d: a tool such as jq 1.6 may have rounded %s and later numbers, which cannot be checked without "state_cbor"`,
-			im.current.name, s.line, s.suspect)
+			im.current.Name, s.line, s.suspect)
 	}
 	im.batch[kind] = append(im.batch[kind], s)
 	im.held++
@@ -291,7 +291,7 @@ func (im *importer) count(s exportedState, r entity.Imported) error {
 func (im *importer) refuse(reason error) {
 	im.counts.Refused++
 	if im.counts.Refused <= maxListed {
-		im.env.Note("%s: %s", im.current.name, cli.Message(reason.Error()))
+		im.env.Note("%s: %s", im.current.Name, cli.Message(reason.Error()))
 	}
 }
 

@@ -5,36 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"unicode/utf8"
 
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/exportfile"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A jsonKey is an entity's key in JSON, which cannot hold arbitrary bytes in a string.
-type jsonKey struct {
-	Key   string `json:"key"`
-	Bytes []byte `json:"key_base64,omitempty"` // only if the key is not valid UTF-8
-}
+// A jsonKey is an entity's key in JSON. Structs embed it under this name, which leaves the name Key to its field.
+type jsonKey = exportfile.Key
 
-func newJSONKey(key string) jsonKey {
-	if utf8.ValidString(key) {
-		return jsonKey{Key: key}
-	}
-	return jsonKey{key, []byte(key)}
-}
-
-func (k jsonKey) String() string {
-	if k.Bytes != nil {
-		return string(k.Bytes)
-	}
-	return k.Key
-}
-
-// consistent reports whether the two forms are of the same key, as they are unless only one was edited.
-func (k jsonKey) consistent() bool {
-	return k.Bytes == nil || k.Key == "" || k.Key == string(bytes.Runes(k.Bytes))
-}
+func newJSONKey(key string) jsonKey { return exportfile.NewKey(key) }
 
 // A jsonState is an entity's state in JSON.
 type jsonState struct {

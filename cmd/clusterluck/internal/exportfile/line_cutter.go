@@ -1,4 +1,4 @@
-package entities
+package exportfile
 
 import "io"
 
