@@ -9,6 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/inspect"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/ring"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/serve"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/store"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
 )
 
@@ -27,6 +28,7 @@ func addCommands(e *app.Env, root *cobra.Command) {
 		inspect.NewStatusCommand(e), inspect.NewTopCommand(e), inspect.NewWhyCommand(e))
 	group("Change the ring:", append(ring.NewChangeCommands(e), ring.NewCommitCommand(e), ring.NewConfigureCommand(e), ring.NewPlanCommand(e))...)
 	group("Work with servers and entities:", entities.NewCallCommand(e), entities.NewCastCommand(e), entities.NewDrainCommand(e), entities.NewEntitiesCommand(e), entities.NewEntityCommand(e), entities.NewServersCommand(e))
+	group("Work with a replicated store:", store.NewStoreCommand(e))
 	group("Query from scripts:", append(ring.NewReadCommands(e), inspect.NewWaitCommand(e))...)
 	group("Configure access:", access.NewConfigCommand(e), access.NewContextCommand(e), access.NewCookieCommand(e))
 	group("Testing:", nodeless(trial.NewChaosCommand(e)), nodeless(trial.NewSoakCommand(e)))

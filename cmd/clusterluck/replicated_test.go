@@ -165,7 +165,7 @@ func TestOwnersAndPlanUseTheCopiesOfTheStore(t *testing.T) {
 			}
 		}
 		script(t, nodes[0], cli.ExitOK, "status", "replicas 4,")
-		script(t, nodes[0], cli.ExitUsage, "configure --replicas 5 --yes", "run clusterluck call kv copies 5")
+		script(t, nodes[0], cli.ExitUsage, "configure --replicas 5 --yes", "run clusterluck store copies kv 5")
 		stdout, _, _ := command(t, "plan remove e", to(nodes[0])...)
 		if !strings.Contains(stdout, "With 4 replicas of each key") || strings.Contains(stdout, "ENTITY KIND") {
 			t.Errorf("plan prints:\n%s", stdout)

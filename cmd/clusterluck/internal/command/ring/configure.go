@@ -84,8 +84,8 @@ func configure(ctx context.Context, e *app.Env, f *layoutFlags, yes bool) error 
 	}
 
 	if f.all.Changed("replicas") && len(stores) > 0 {
-		command := cli.Operands(stores[0].Name, "copies", fmt.Sprint(f.replicas))
-		return cli.Usagef("a replicated store ignores --replicas: run clusterluck call %s", command)
+		command := cli.Operands(stores[0].Name, fmt.Sprint(f.replicas))
+		return cli.Usagef("a replicated store ignores --replicas: run clusterluck store copies %s", command)
 	}
 
 	fmt.Fprintf(e.Stdout, "from: %s\nto:   %s\n", report.SettingsOf(old), report.SettingsOf(next))

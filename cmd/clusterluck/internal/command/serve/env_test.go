@@ -71,6 +71,7 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 		covered[flag] = true // they select the target of other commands
 	}
 	covered["container"] = true // it selects the paths of the command's image, which a service's image lacks
+	covered["store"] = true     // a program opens the storage of its own store
 	for _, line := range []string{
 		"", "id=a instance=b", "instance=b", "host=10.0.0.7 hostname=10.0.0.8:1", "hostname=[::1] port=9", "host=[::1]:9 port=9",
 		"advertise=db.example ring=r zone=z data-dir=d weight=0x10 min-members=2 no-relay=1",

@@ -43,6 +43,7 @@ var nodeSettings = []setting{
 	{name: "zone", field: "Node.Zone"},
 	{name: "weight", field: "Node.Weight"},
 	{name: "data-dir", field: "Node.Dir"},
+	{name: "store"},
 
 	{name: "host", field: "Node.Addr"},
 	{name: "hostname", field: "Node.Addr", meaning: "host[:port] to listen on, if --host is not set"},

@@ -26,7 +26,7 @@ type serveFlags struct {
 	all *pflag.FlagSet
 
 	meet            []string
-	dataDir         string
+	dataDir, store  string
 	http, tokenFile string
 	logFormat       string
 }
@@ -45,6 +45,9 @@ SIGTERM and Ctrl-C shut the node down gracefully: it keeps its place in the ring
 resumes from its --data-dir. With --leave-on-exit it leaves the ring instead, and rejoins
 through --meet if it starts again.
 
+--store runs a replicated store, which needs --data-dir. Give all members the same name, and create
+the store once with clusterluck store create.
+
 --http serves the live page at /ui, and /healthz, /readyz, /metrics and /api/v1. On an
 address other than loopback, all routes except /healthz and /readyz require a token.
 Behind a reverse proxy, set --http-token-file.`
@@ -58,7 +61,8 @@ func NewServeCommand(e *app.Env) *cobra.Command {
 		Long:  serveLong,
 		Example: `  clusterluck serve
   clusterluck serve --id b --port 7023 --meet 127.0.0.1:7022
-  clusterluck serve --host 10.0.0.7:7022 --data-dir /var/lib/clusterluck --meet dns+srv:db.example`,
+  clusterluck serve --host 10.0.0.7:7022 --data-dir /var/lib/clusterluck --meet dns+srv:db.example
+  clusterluck serve --store kv --data-dir /var/lib/clusterluck`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return serve(cmd.Context(), e, s) },
 	}
@@ -83,6 +87,7 @@ func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&s.meet, "meet", nil, "seed `members` to join: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
 	f.Int("min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
+	f.StringVar(&s.store, "store", "", "`name` of a replicated store to run, with its data in --data-dir")
 	f.String("zone", "", "failure domain of this node, such as a rack")
 	f.Duration("evict-after", 0, "time after which members that are down or stopped are removed (default never)")
 	f.String("evict-side", "", "`side` of a partition that may evict: majority, quorum, oldest or any (default majority, or quorum with --evict-quorum)")
@@ -105,6 +110,11 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 	if err != nil {
 		return err
 	}
+	servers, closeStore, err := s.openStore()
+	if err != nil {
+		return err
+	}
+	defer closeStore()
 	web, err := listen(e, s, c.Token)
 	if err != nil {
 		return err
@@ -117,7 +127,7 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 	defer stop()
 	started := false
 	err = service.Run(ctx, service.Config{
-		Node: c.Node, Leave: c.Leave, Reload: onHangup(e, c.Reload, stop),
+		Node: c.Node, Leave: c.Leave, Servers: servers, Reload: onHangup(e, c.Reload, stop),
 		HTTP: "off", Listener: web.listener, Token: web.token, Prefix: "/", Metrics: observe.Handler,
 		ShutdownDelay: -1, StopTimeout: stopTimeout,
 		OnListen: func(node *membership.Cluster, page string) {

@@ -1,0 +1,176 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/exportfile"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/internal/textfile"
+	"github.com/clusterluck/clusterluck/membership/replicated"
+)
+
+const (
+	// An import has at most this many keys in flight, whose lines have at most maxLine bytes together. The
+	// replicas write them in shared commits.
+	importWindow = 256
+
+	// overloadPause is the time after which an import repeats a key that an overloaded store has refused.
+	overloadPause = 100 * time.Millisecond
+)
+
+// importCounts is the result of an import.
+type importCounts struct {
+	Written int `json:"written"`
+	Kept    int `json:"kept"` // the key existed
+}
+
+func (c importCounts) String() string { return fmt.Sprintf("%d written, %d kept", c.Written, c.Kept) }
+
+// An importer is one run of store import.
+type importer struct {
+	env       *app.Env
+	format    cli.Format
+	overwrite bool
+
+	total         int // keys in the export
+	written, kept atomic.Int64
+	noting        sync.Mutex // held to write to standard error while keys are in flight
+}
+
+func newImportCommand(e *app.Env) *cobra.Command {
+	im := &importer{env: e}
+	cmd := &cobra.Command{
+		Use:   "import NAME [FILE]",
+		Short: "restore the keys of an export",
+		Long: `import reads the output of store export from FILE, or from standard input if FILE is - or absent.
+The store must exist, and may have another name, size or cluster. import writes only the keys that
+are absent, unless --overwrite is given, so it can be run again after an interruption. Keys that the
+export lacks stay. Values keep their deadlines, so those that have passed have expired.
+
+import checks the whole export before it writes anything, and exits 2 if that is truncated or
+malformed, or exceeds the limits of a key. It keeps a pipe in a temporary file meanwhile.`,
+		Example: "  clusterluck store import kv kv.ndjson\n  gunzip -c kv.ndjson.gz | clusterluck store import kv",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := "-"
+			if len(args) > 1 {
+				path = args[1]
+			}
+			return im.run(cmd.Context(), args[0], path)
+		},
+	}
+	im.format.Flag(cmd.Flags(), cli.Table)
+	cmd.Flags().BoolVar(&im.overwrite, "overwrite", false, "replace the values of the keys that exist")
+	settings.Own(cmd.Flags(), "overwrite")
+	return cmd
+}
+
+func (im *importer) run(ctx context.Context, name, path string) error {
+	source, err := exportfile.Open(im.env, path)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	return ask(ctx, im.env, name, func(ctx context.Context, t target) error {
+		if err := source.PreviewAny(ctx, im.check); err != nil {
+			return fmt.Errorf("%s: %w; nothing was imported", source.Name, err)
+		}
+		if err := im.writeAll(ctx, t, source); err != nil {
+			return fmt.Errorf("%s: %w; the import stopped after %v, and can be run again", source.Name, err, im.counts())
+		}
+		return im.format.Answer(im.env.Stdout, im.counts(), im.writeCounts)
+	})
+}
+
+// check reads a whole export, and counts its keys.
+func (im *importer) check(r io.Reader) error {
+	progress := newProgress(im.env)
+	return readExport(r, func(exportedKey) error {
+		im.total++
+		progress.show(func() string { return "checked " + cli.Count(im.total, "key") + " so far" })
+		return nil
+	})
+}
+
+// writeAll imports the keys of a source concurrently, until one fails.
+func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.Source) error {
+	// A write that is canceled may still take effect, so a failure lets those in flight finish.
+	writes, failed := errgroup.WithContext(ctx)
+	window := semaphore.NewWeighted(maxLine)
+	progress := newProgress(im.env)
+	err := readExport(source.Reader(failed), func(k exportedKey) error {
+		weight := int64(max(k.size, maxLine/importWindow))
+		if err := window.Acquire(failed, weight); err != nil {
+			return err
+		}
+		writes.Go(func() error {
+			defer window.Release(weight)
+			return im.write(ctx, t, k)
+		})
+
+		im.noting.Lock()
+		defer im.noting.Unlock()
+		progress.show(func() string { return fmt.Sprintf("%v, of %s", im.counts(), cli.Count(im.total, "key")) })
+		return nil
+	})
+	return cmp.Or(writes.Wait(), err)
+}
+
+// write imports one key. It waits up to requestTimeout for an overloaded store.
+func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
+	for giveUp := time.Now().Add(requestTimeout); ; {
+		written, err := t.Import(ctx, k.Entry, im.overwrite)
+		switch {
+		case err == nil && written:
+			im.written.Add(1)
+			return nil
+		case err == nil:
+			im.kept.Add(1)
+			return nil
+		case !errors.Is(err, replicated.ErrOverloaded) || time.Now().After(giveUp):
+			im.noteUnfinished(k, err)
+			return fmt.Errorf("line %d: key %s: %w", k.line, textfile.Excerpt(k.Key), err)
+		}
+		if err := cli.Wait(ctx, overloadPause); err != nil {
+			return err
+		}
+	}
+}
+
+// noteUnfinished names a key whose siblings may have been written in part, because a second import would keep it so.
+func (im *importer) noteUnfinished(k exportedKey, err error) {
+	if len(k.Values) > 1 && !errors.Is(err, replicated.ErrOverloaded) && !errors.Is(err, context.Canceled) {
+		im.noting.Lock()
+		defer im.noting.Unlock()
+		im.env.Note("line %d: key %s may have only some of its %d values: delete it before the next import, or use --overwrite",
+			k.line, textfile.Excerpt(k.Key), len(k.Values))
+	}
+}
+
+func (im *importer) counts() importCounts {
+	return importCounts{int(im.written.Load()), int(im.kept.Load())}
+}
+
+func (im *importer) writeCounts(w io.Writer) error {
+	counts := im.counts()
+	text := cli.Count(im.total, "key") + ": " + counts.String()
+	if counts.Kept > 0 {
+		text += "; --overwrite replaces the keys that exist"
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
