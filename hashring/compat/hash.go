@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"crypto/fips140"
 	"crypto/md5"
 	"encoding/binary"
 	"hash/crc32"
@@ -56,16 +57,26 @@ func oneAtATime[T string | []byte](key T) uint32 {
 // signExtend converts b as C converts a char on x86.
 func signExtend(b byte) uint32 { return uint32(int8(b)) }
 
+// sumMD5 is [md5.Sum], but does not panic with GODEBUG=fips140=only. In that mode [New] succeeds only if the program
+// has exempted it, and the table must then work on every goroutine.
+func sumMD5(data []byte) (digest [md5.Size]byte) {
+	if !fips140.Enforced() {
+		return md5.Sum(data)
+	}
+	fips140.WithoutEnforcement(func() { digest = md5.Sum(data) })
+	return digest
+}
+
 // md5Word returns the first little-endian word of the MD5 digest of key.
 func md5Word(key string) uint32 {
-	digest := md5.Sum(readOnly(key))
+	digest := sumMD5(readOnly(key))
 	return binary.LittleEndian.Uint32(digest[:])
 }
 
 // serialxHash returns the first half of the MD5 digest of data. It flips the top bit, because
 // the original compares signed integers. The second half would only decide a 64-bit collision.
 func serialxHash(data []byte) uint64 {
-	digest := md5.Sum(data)
+	digest := sumMD5(data)
 	return binary.LittleEndian.Uint64(digest[:]) ^ 1<<63
 }
 

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"fmt"
 	"math"
 	"strings"
@@ -79,6 +80,9 @@ func (o Options) validate() error {
 	}
 	if err := o.checkSupported(); err != nil {
 		return err
+	}
+	if o.Scheme.usesMD5() && fips140.Enforced() {
+		return fmt.Errorf("scheme %v needs MD5, which GODEBUG=fips140=only forbids: %w", o.Scheme, hashring.ErrOptions)
 	}
 	return o.checkRanges()
 }

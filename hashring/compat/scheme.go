@@ -142,6 +142,10 @@ func (s *Scheme) UnmarshalText(text []byte) error {
 
 func (s Scheme) valid() bool { return s >= 1 && int(s) <= len(schemeNames) }
 
+func (s Scheme) usesMD5() bool {
+	return s == Libmemcached || s == Spymemcached || s == Twemproxy || s == Serialx
+}
+
 // partitioned reports whether s maps keys to partitions, and those to servers.
 func (s Scheme) partitioned() bool { return s == BuraksezerV0 || s == BuraksezerV1 }
 

@@ -40,9 +40,10 @@ type Table struct {
 // points, and the Table uses at most 24 bytes per point and 4 per partition.
 //
 // The error wraps [hashring.ErrOptions] for an option or a weight that the scheme does
-// not support, and if the partitions do not fit within Options.Load.
-// Otherwise it wraps [hashring.ErrID], [hashring.ErrDuplicate],
-// [hashring.ErrWeight], [hashring.ErrTooManyNodes] or [hashring.ErrTooManyPoints].
+// not support, if the partitions do not fit within Options.Load, and for a scheme that
+// needs MD5 under GODEBUG=fips140=only. Otherwise it wraps [hashring.ErrID],
+// [hashring.ErrDuplicate], [hashring.ErrWeight], [hashring.ErrTooManyNodes] or
+// [hashring.ErrTooManyPoints].
 func New(o Options, nodes ...hashring.Node) (*Table, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
