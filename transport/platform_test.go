@@ -3,6 +3,7 @@ package transport_test
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -98,6 +99,11 @@ func TestStartFailsInFIPSOnlyMode(t *testing.T) {
 			t.Errorf("Start returned %v, want an ErrConfig that names %s", err, only)
 		}
 	}
+	fips140.WithoutEnforcement(func() {
+		if _, err := transport.Start(t.Context(), transport.Config{ID: "a", Cookie: transport.NewCookie()}); !errors.Is(err, transport.ErrConfig) {
+			t.Errorf("without enforcement, Start returned %v, want an ErrConfig", err)
+		}
+	})
 	if _, err := transport.DeriveCookie("a typed cookie of some length", transport.RoleAdmin); err != nil {
 		t.Errorf("DeriveCookie: %v", err)
 	}
