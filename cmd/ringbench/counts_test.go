@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -60,6 +61,32 @@ func TestCountsEqualRepeatedRows(t *testing.T) {
 }
 
 // The rows of a table of totals have no order, so its figures must be those of mixed requests.
+// Unmixed, the rows of the coldest keys come last, and level the loads.
+func TestRunMixesATableOfTotalsForBounded(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var table strings.Builder
+	var requests []string
+	for i := range 2000 {
+		n := 20000/(i+1) + 1
+		fmt.Fprintf(&table, "k%d,%d\n", i, n)
+		requests = append(requests, slices.Repeat([]string{fmt.Sprintf("k%d,1\n", i)}, n)...)
+	}
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
+
+	peak := func(rows string) (peak float64) {
+		writeFiles(t, map[string]string{"keys.csv": "key,n\n" + rows})
+		stdout, _ := expect(t, 0, "run --nodes 10 --algo bounded --only balance --keys file:keys.csv --format csv:key --count-field n")
+		_, row, _ := strings.Cut(stdout, "\nbounded (160 points) ")
+		if _, err := fmt.Sscan(regexp.MustCompile(`\d+\.\d+`).FindString(row), &peak); err != nil {
+			t.Fatalf("%v in:\n%s", err, stdout)
+		}
+		return peak
+	}
+	if got, want := peak(table.String()), peak(strings.Join(requests, "")); got < want-0.02 || got > want+0.02 {
+		t.Errorf("the totals give a peak of %v, and their mixed requests %v", got, want)
+	}
+}
+
 func TestReplayMixesATableOfTotals(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var table, huge, byDay, runs, shortRuns strings.Builder

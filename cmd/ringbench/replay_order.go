@@ -28,7 +28,7 @@ func (e *env) arrange(set *keys.Set, c replay.Config, nodes int, seed uint64) (_
 	switch {
 	case largest == 1:
 		return set, "", nil
-	case !set.Timed() && set.Records() == set.Distinct():
+	case set.IsTotals():
 		mixed = "the rows are totals per key, which have no order, so their requests were mixed"
 	case !isBurst(largest, set.Len(), c, nodes):
 		return set, "", nil

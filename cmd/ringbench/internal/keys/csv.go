@@ -26,6 +26,9 @@ var delimiterNames = map[byte]string{',': "comma", ';': "semicolon", '\t': "tab"
 // psql's row count.
 var decoration = regexp.MustCompile(`^[-: ]*([+|][-: ]*)+$|^\(\d+ rows?\)$`)
 
+// fence matches the first or the last line of a code block in Markdown.
+var fence = regexp.MustCompile("^\\s*(```+|~~~+)\\s*\\w*\\s*$")
+
 // A row is the state of splitting one CSV record, line by line. Unlike
 // encoding/csv, it can recover from a stray quote without losing later lines.
 type row struct {
@@ -199,16 +202,22 @@ func (c *csvReader) learnNumbers() {
 	}
 }
 
-// notData returns the reason to skip a row that is a rule, a comment or a header, and nil
-// for any other row. Its error is that of [csvReader.nextTable].
+// notData returns the reason to skip a row that is blank, a rule, a fence, a comment or a header, and
+// nil for any other row. Its error is that of [csvReader.nextTable].
 func (c *csvReader) notData(l line, fields, previous []string, gap bool) (*lineError, error) {
 	switch {
 	case c.delimiter == '|' && bytes.ContainsAny(l.text, "-(") && decoration.Match(l.text):
 		return skip("table rule or row count"), nil
 	case c.delimiter == space && l.text[0] == '#':
 		return skip(reasonComment), nil
+	case len(bytes.TrimSpace(l.text)) == 0:
+		return skip("empty row"), nil
+	case len(fields) == 1 && fence.Match(l.text):
+		return skip("Markdown fence"), nil
 	case c.header == nil:
 		return nil, nil
+	case l.startsFile && slices.Equal(fields, c.header): // even if it has only one column
+		return skip("repeated header"), nil
 	}
 	header, err := c.nextTable(l.n, fields, previous, gap)
 	if err != nil || !header {

@@ -29,6 +29,8 @@ type line struct {
 	n    int64 // from 1
 	text []byte
 	why  *lineError // not nil if the line must be skipped
+
+	startsFile bool // it had a byte order mark, as where files were concatenated
 }
 
 // unwrap replaces the text of a usable line with the text inside its envelope.
@@ -129,7 +131,8 @@ func (l *lineReader) scan() (line, bool) {
 		return line{}, false
 	}
 	l.n++
-	next := line{n: l.n, text: l.scanner.Bytes()}
+	next := line{n: l.n}
+	next.text, next.startsFile = bytes.CutPrefix(l.scanner.Bytes(), []byte("\ufeff"))
 	switch size := l.long + len(next.text); {
 	case size > LineMax:
 		if next.why = skipf("line too long", "%d bytes, limit %d", size, LineMax); l.long > 0 {

@@ -31,6 +31,11 @@ func (s *Set) DistinctTimes() int {
 	return len(slices.Compact(times))
 }
 
+// IsTotals reports whether s is a table with one row and a count for each key, which gives its requests no order.
+func (s *Set) IsTotals() bool {
+	return !s.Timed() && s.Records() == s.Distinct() && s.LargestRecord() > 1
+}
+
 // Mixed returns a set with the same requests in a mixed order. If s is timed, the result is sorted by time, and
 // only the requests of one time are mixed.
 //
