@@ -69,12 +69,13 @@ func TestLeaveFailsIfItsHandoffDoesNotFinish(t *testing.T) {
 }
 
 // Nothing can save these states, so waiting would only delay the program.
-func TestDepartureDoesNotWaitForStatesThatCannotMove(t *testing.T) {
+func TestDepartureRefusesToLoseStates(t *testing.T) {
 	leave := func(b *bank, ids ...string) {
 		var all sync.WaitGroup
 		for _, id := range ids {
 			all.Go(func() {
-				if _, err := b.Node(id).Leave(b.t.Context()); err != nil && !errors.Is(err, membership.ErrNoAnswer) {
+				_, err := b.Node(id).Leave(b.t.Context())
+				if err != nil && !errors.Is(err, membership.ErrNoAnswer) && !errors.Is(err, membership.ErrStatesAtRisk) {
 					b.t.Errorf("%s: %v", id, err)
 				}
 			})
@@ -88,9 +89,17 @@ func TestDepartureDoesNotWaitForStatesThatCannotMove(t *testing.T) {
 				leave(b, id)
 			}
 		},
-		"a crashed host": func(b *bank) {
-			b.Kill("n3")
-			b.succeed(b.Node("n1").Remove(b.t.Context(), "n3"))
+		"the other hosts have drained": func(b *bank) {
+			b.drain("n2")
+			b.drain("n3")
+			leave(b, "n1")
+		},
+		"a host that stalls": func(b *bank) {
+			b.Partition("n3")
+			if err := b.Node("n1").Remove(b.t.Context(), "n3"); !errors.Is(err, membership.ErrStatesAtRisk) {
+				b.t.Errorf("Remove = %v, want ErrStatesAtRisk", err)
+			}
+			b.Heal()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,7 +110,27 @@ func TestDepartureDoesNotWaitForStatesThatCannotMove(t *testing.T) {
 				if took := time.Since(began); took > 10*time.Second {
 					t.Errorf("the departure took %v", took)
 				}
+
+				elapse(10 * time.Second)
+				states := 0
+				for id, host := range b.hosts {
+					if !b.Node(id).Out() {
+						stats := host.Stats()
+						states += stats.Active + stats.Dormant
+					}
+				}
+				if states != departureKeys {
+					t.Errorf("the members have %d of %d states", states, departureKeys)
+				}
 			})
 		})
 	}
+}
+
+func TestRemoveDoesNotWaitForACrashedHost(t *testing.T) {
+	withBank(t, 3, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.depositToMany()
+		b.Kill("n3")
+		b.succeed(b.Node("n1").Remove(b.within(10*time.Second), "n3"))
+	})
 }

@@ -95,8 +95,8 @@
 //     arrives at the other's host, and Kind.Merge decides.
 //   - A message is given up, and logged, if its reply is lost and it cannot be repeated within
 //     about two minutes.
-//   - A host that leaves or is removed first hands over its states. It discards those that no
-//     other host can take. An evicted host keeps them, and hands them over once it has rejoined.
+//   - A host that leaves or is removed first hands over its states. If no other host can take
+//     them, it stays. An evicted host keeps them, and hands them over once it has rejoined.
 //
 // Merges and discarded states are logged and counted in [Stats]. Memory mode suits
 // sessions, rate limits and caches, and never money.
@@ -109,8 +109,9 @@
 //
 // A state is encoded like a genserver message, after each update, and an update whose state
 // could not be decoded again is refused with [ErrBadState]. So is one that sets a field which
-// cannot be saved, such as an unexported one. Tag a cache `cbor:"-"`: it is then lost when the
-// entity becomes dormant, moves or rolls back. See Kind.Upgrade for changes to the state's type.
+// cannot be saved, such as an unexported one, in the state or in a message. Tag a cache `cbor:"-"`:
+// it is then lost when the entity becomes dormant, moves or rolls back. See Kind.Upgrade for
+// changes to the state's type.
 //
 // An update that fails or panics is rolled back. Kind.Timeout limits a handler, and the time for which
 // it may delay a planned move. A handler is killed if it delays the move any longer, or until 5 seconds
