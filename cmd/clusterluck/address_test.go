@@ -56,8 +56,8 @@ func TestVerbsAcceptBothAddressForms(t *testing.T) {
 		{"remove x 127.0.0.1 1", cli.ExitOK, "", `"ok": true`},
 		{"remove b 127.0.0.1:1 1", cli.ExitOK, "-b", "already has a port"},
 		{"remove b 127.0.0.1 1 2", cli.ExitOK, "-b", "ignoring extra arguments"},
-		{"update b 127.0.0.1 9", cli.ExitOK, "b=127.0.0.1:9/3", ""},
-		{"update b ::1 9", cli.ExitOK, "b=[::1]:9/3", ""},
+		{"update b 127.0.0.1 9", cli.ExitOK, "b=127.0.0.1:9/5", ""},
+		{"update b ::1 9", cli.ExitOK, "b=[::1]:9/5", ""},
 		{"update a 127.0.0.1:7022 7022", cli.ExitOK, "", "already has a port"},
 		{"insert x:1 127.0.0.1 2", cli.ExitOK, "x:1=127.0.0.1:2/3", ""},
 	}

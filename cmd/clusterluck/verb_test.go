@@ -39,7 +39,7 @@ func TestVerbExitCodes(t *testing.T) {
 		{"a port that is none", "insert b 127.0.0.1 99999", cli.ExitUsage, "", "want 1 to 65535"},
 		{"one argument too few", "update b 127.0.0.1", cli.ExitUsage, "", "ID [HOST:PORT] WEIGHT"},
 		{"one argument too many", "weight a b", cli.ExitOK, `"data": 3`, `ignoring extra arguments: ["b"]`},
-		{"a weight that is none", "update a 127.0.0.1 1 heavy", cli.ExitOK, `"ok": true`, `"heavy" is not a positive number: using 3`},
+		{"a weight that is none", "update a 127.0.0.1 1 heavy", cli.ExitUsage, "", `invalid weight "heavy"`},
 		{"a whole line as one argument", "'get nobody'", cli.ExitNotFound, `"ok": false`, ""},
 		{"a form that does not exist", "nodes -o yaml", cli.ExitUsage, "", "use json, table or ndjson"},
 	}

@@ -47,6 +47,7 @@ func TestCommandsSetZones(t *testing.T) {
 			{"update z 6 --zone four", "", "z four 6"},
 			{"update z 127.0.0.1:3 --zone five", "", "z five 6"},
 			{"update z 127.0.0.1 3 7 --zone six", "", "z six 7"},
+			{"update z 127.0.0.1 3 --zone other", "", "z other 7"},
 			{"plan update z --zone seven\ncommit --yes", "done: set the zone of z to seven;", "z seven 7"},
 			{"plan update z 8 --zone eight\ncommit --yes", "done: set the weight of z to 8 and its zone to eight;", "z eight 8"},
 			{"plan insert v 127.0.0.1:4 --zone nine\ncommit --yes", "done: insert v in zone nine;", "v nine 3"},
