@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/internal/sibling"
 )
 
 // A layoutSite starts nodes that have layouts and seeds of their own, and keeps their warnings.
@@ -21,6 +22,8 @@ type layoutSite struct {
 	*clustertest.Cluster
 	layouts map[string]membership.Layout
 	seeds   map[string][]string
+
+	choosesRule bool // for the nodes that start from now on
 
 	mu       sync.Mutex
 	warnings []string
@@ -31,6 +34,9 @@ func withLayouts(t *testing.T, test func(*testing.T, *layoutSite)) {
 		s := &layoutSite{layouts: make(map[string]membership.Layout), seeds: make(map[string][]string)}
 		s.Cluster = clustertest.Config{Node: func(c *membership.Config) {
 			c.Layout, c.Join = s.layouts[c.ID], s.seeds[c.ID]
+			if s.choosesRule {
+				sibling.ChooseRule(c)
+			}
 			c.Logger = slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		}}.New(t, 0)
 		test(t, s)
@@ -86,6 +92,41 @@ func TestFirstNodesLayoutApplies(t *testing.T) {
 		}
 		if got := s.layoutWarnings("b"); !strings.Contains(got, "Copies:2") || !strings.Contains(got, "Copies:3") {
 			t.Errorf("the warnings of b are %q, want one with both layouts", got)
+		}
+	})
+}
+
+func TestNodeWithoutALayoutAcceptsTheOthers(t *testing.T) {
+	for _, pair := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		t.Run(pair[0]+" dials", func(t *testing.T) {
+			withLayouts(t, func(t *testing.T, s *layoutSite) {
+				want := membership.Layout{Points: 100, Copies: 3, Weight: 6}
+				s.start("a", want)
+				s.start("b", membership.Layout{})
+				if err := s.Node(pair[0]).Meet(t.Context(), s.Node(pair[1]).Addr()); err != nil {
+					t.Fatal(err)
+				}
+				elapse(10 * time.Second)
+
+				for _, node := range s.Nodes() {
+					m, _ := node.Member(node.ID())
+					if got := node.Settings().Layout; got != want || m.Weight != want.Weight {
+						t.Errorf("%s has the weight %d and the layout %+v, want %+v", node.ID(), m.Weight, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The rule V1 is the zero value, so package service records that a flag has chosen it.
+func TestChosenDefaultRuleIsNotIgnoredSilently(t *testing.T) {
+	withLayouts(t, func(t *testing.T, s *layoutSite) {
+		s.start("a", membership.Layout{Rule: hashring.Clusterluck})
+		s.choosesRule = true
+		s.start("b", membership.Layout{Rule: hashring.V1}, "a")
+		if s.layoutWarnings("b") == "" {
+			t.Error("b does not warn")
 		}
 	})
 }

@@ -131,9 +131,10 @@ func saved(t *testing.T, name string) sim.Plan {
 // Unlike a seed, a saved plan outlasts a change of the generator. One in 5 to 20 of its timings has the race.
 func TestSavedRegressions(t *testing.T) {
 	for name, file := range map[string]string{
-		"a node that has just started is met across a fork": "forks-1798905731",
-		"a reload drops the insertion that undid a removal": "forks-1798931810",
-		"a seed welcomes a node, and rejects its gossip":    "deployment-5221",
+		"a node that has just started is met across a fork":  "forks-1798905731",
+		"a reload drops the insertion that undid a removal":  "forks-1798931810",
+		"a seed welcomes a node, and rejects its gossip":     "deployment-5221",
+		"a node proposes a ring while it saves an amendment": "mixed-1799190622",
 	} {
 		plan := saved(t, file)
 		for range testenv.Size(1, 100, 1000) {

@@ -42,7 +42,7 @@ type Plan struct {
 type Host struct {
 	Node      string
 	Zone      string
-	Copies    int // in the settings of a ring that it founds
+	Copies    int // in the settings of a ring that it founds; 0 if it has none
 	Skew      world.Skew
 	NoDisk    bool
 	Ghost     bool  // never runs, although it may be inserted into the ring

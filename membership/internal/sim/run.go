@@ -158,6 +158,7 @@ func (r *Run) boot(h *world.Host, now time.Time, s effect.State, rng *rand.Rand,
 	c.Durable = !h.Disk.None
 	c.Observer = r.countRule
 	c.Settings.Copies = r.plan.Hosts[h.Index].Copies
+	c.AdoptSettings = c.Settings.Copies == 0
 	if r.plan.Hosts[h.Index].Abstains {
 		c.ForgetAfter = 0
 	}
