@@ -138,6 +138,90 @@ func seededNodes(t *testing.T) func(id, cookie string, seeds ...string) *members
 	}
 }
 
+func TestRestartedSeedWaitsForItsMembers(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		start, cookie := seededNodes(t), transport.NewCookie()
+		seed := start("a", cookie, "a:7022")
+		start("b", cookie, "a:7022")
+		elapse(30 * time.Second)
+		seed.Close()
+		elapse(30137 * time.Millisecond) // between two dials of b
+
+		seed = start("a", cookie, "a:7022")
+		call := membership.KeyCall{Key: "k", Server: "list", Event: "put", Value: []int{1}}
+		if _, err := membership.CallKey[bool](t.Context(), seed, call); err != nil || seed.Alone() {
+			t.Errorf("the call has returned %v, and then Alone = %t", err, seed.Alone())
+		}
+	})
+}
+
+func TestFirstNodeKeepsRouting(t *testing.T) {
+	for name, lookUp := range map[string]func() ([]string, error){
+		"its seed lists a node that has yet to start": func() ([]string, error) { return []string{"n1:7022", "n2:7022"}, nil },
+		"its seed cannot be resolved":                 func() ([]string, error) { return nil, errors.New("no such host") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
+				change := time.Now().Add(time.Hour)
+				node := clustertest.Config{Node: func(c *membership.Config) {
+					c.Discover = func(context.Context) ([]string, error) {
+						if time.Now().Before(change) {
+							return []string{"n1:7022"}, nil
+						}
+						return lookUp()
+					}
+				}}.New(t, 0).Add("n1")
+
+				elapse(time.Hour + 5*time.Minute)
+				if err := errors.Join(node.CheckRouting(), node.WaitConverged(t.Context())); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+func TestCallByKeyReturnsTheCauseOfItsContext(t *testing.T) {
+	cause := errors.New("the program is shutting down")
+	contexts := map[error]func(context.Context) (context.Context, context.CancelFunc){
+		transport.ErrTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeoutCause(ctx, time.Second, cause)
+		},
+		transport.ErrCanceled: func(ctx context.Context) (context.Context, context.CancelFunc) {
+			ctx, cancel := context.WithCancelCause(ctx)
+			time.AfterFunc(time.Second, func() { cancel(cause) })
+			return ctx, func() { cancel(nil) }
+		},
+	}
+	startWaiter := func(c *membership.Cluster) (*genserver.Server, error) {
+		return genserver.Start(c.Kernel(), "waiter", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "wait", func(ctx context.Context, _ genserver.From, _ int) (int, error) {
+				<-ctx.Done()
+				return 0, nil
+			})
+			return nil
+		})
+	}
+	for _, encodeLocal := range []bool{false, true} {
+		testenv.Bubble(t, func(t *testing.T) {
+			c := clustertest.Config{EncodeLocal: encodeLocal}.New(t, 2, startWaiter)
+			for _, node := range c.Nodes() { // one of them owns the key
+				for want, newContext := range contexts {
+					if want == transport.ErrTimeout && node.Owner("k") != node.ID() {
+						continue // the owner's own timeout may be the first to arrive
+					}
+					ctx, cancel := newContext(t.Context())
+					_, err := membership.CallKey[int](ctx, node, membership.KeyCall{Key: "k", Server: "waiter", Event: "wait", Value: 1})
+					cancel()
+					if _, isRemote := errors.AsType[*transport.RemoteError](err); isRemote || !errors.Is(err, cause) || !errors.Is(err, want) {
+						t.Errorf("from %s to %s: got %v, want %v with its cause", node.ID(), node.Owner("k"), err, want)
+					}
+				}
+			}
+		})
+	}
+}
+
 func TestNodeRoutesNoKeyBeforeItHasJoined(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		start, cookie := seededNodes(t), transport.NewCookie()
@@ -146,7 +230,7 @@ func TestNodeRoutesNoKeyBeforeItHasJoined(t *testing.T) {
 		}
 
 		first := start("a", cookie, "a:7022")
-		if err := first.CheckRouting(); err != nil {
+		if _, err := membership.CallKey[bool](t.Context(), first, put("k")); err != nil {
 			t.Errorf("the first node cannot route: %v", err)
 		}
 
@@ -180,6 +264,10 @@ func TestNodeRoutesNoKeyBeforeItHasJoined(t *testing.T) {
 		}
 		if err := stranger.CheckRouting(); !errors.Is(err, membership.ErrTooFewMembers) {
 			t.Errorf("with a wrong cookie, CheckRouting = %v, want ErrTooFewMembers", err)
+		}
+		owners := slices.Concat(stranger.Owners("k", 2), stranger.BalancedOwners("k", 2))
+		if owner := stranger.Owner("k"); owner != "" || len(owners) > 0 || !stranger.State().NotJoined {
+			t.Errorf("with a wrong cookie, the owners are %q and %q, and the state is %+v", owner, owners, stranger.State())
 		}
 	})
 }

@@ -123,6 +123,7 @@ func (r *Run) search(arg int) {
 	if r.world.Now() >= s.due {
 		addrs := r.lookUp(h)
 		s.rng.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+		s.machine.Conclude(r.monotonic())
 		s.machine.Found(search.Lookup{Addrs: addrs, Complete: true, Resolved: true})
 		s.due = r.world.Now() + s.pace.Pause(r.monotonic())
 	}

@@ -38,6 +38,7 @@ type problem struct {
 var problems = []problem{
 	listing(degrading, "different ring", func(r *checkReply) []string { return r.nodesWhere(differs) }),
 	listing(degrading, "no response", func(r *checkReply) []string { return r.nodesWhere(isSilent) }),
+	listing(degrading, "not joined yet", func(r *checkReply) []string { return r.nodesWhere(hasNotJoined) }),
 	{
 		severity: degrading, phrase: "some members cannot reach each other",
 		found: func(r *checkReply) bool { return slices.ContainsFunc(r.Nodes, isOnlyMissed) },
@@ -98,6 +99,8 @@ func diagnosed(typ string) func(*checkReply) bool {
 }
 
 func isSilent(w *report.Witness) bool { return w.Error != "" }
+
+func hasNotJoined(w *report.Witness) bool { return w.State.NotJoined }
 
 func differs(w *report.Witness) bool { return len(w.Differs) > 0 }
 
