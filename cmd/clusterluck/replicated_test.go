@@ -197,7 +197,7 @@ func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
 			nodes := formRing(t, "a", "b")
 			startStores(t, nodes...)
 			elapse(3 * time.Second)
-			script(t, nodes[0], cli.ExitDegraded, "check", "a store was never created", "clusterluck call kv create 3")
+			script(t, nodes[0], cli.ExitDegraded, "check", "a store was not found", "if this is a new cluster, run clusterluck store create kv")
 			script(t, nodes[0], cli.ExitOK, "check --restart b")
 		})
 	})
@@ -215,10 +215,10 @@ func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
 			nodes, _ := storeRing(t, 3, "a", "b", "c")
 			kill(t, nodes[2], nodes[0])
 			elapse(5 * time.Second)
-			script(t, nodes[0], cli.ExitOK, "wait --settled\nstatus", "store kv lacks its replicas on c")
+			script(t, nodes[0], cli.ExitOK, "wait --settled\nstatus", "store kv lacks its replicas on c: one more failure can leave keys without a quorum", "kv degraded 3")
 			kill(t, nodes[1], nodes[0])
 			elapse(5 * time.Second)
-			script(t, nodes[0], cli.ExitDegraded, "check", "some keys have no quorum", "without b and c", "clusterluck call kv accept-loss")
+			script(t, nodes[0], cli.ExitDegraded, "check", "some keys have no quorum", "without b and c", "remove or erase them, then start 2 empty nodes, then run clusterluck store accept-loss kv")
 			script(t, nodes[0], cli.ExitTimeout, "wait --settled --timeout 1s", "has no quorum")
 		})
 	})
@@ -240,4 +240,58 @@ func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStatusListsAHealthyStore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 3, "a", "b", "c", "d")
+		addSiblings(t, stores[0], "cart", "milk", "tea")
+		script(t, nodes[0], cli.ExitOK, "status", "STORE STATE COPIES KEYS BYTES MOST SIBLINGS NODES kv healthy 3 ", "a, b, c, d")
+		script(t, nodes[0], cli.ExitOK, "events", "a replicated store was created (kv: 3 copies on a, b, c, d)")
+	})
+}
+
+func TestCheckWarnsOfOneCopyAmongSeveralMembers(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 1, "a", "b", "c")
+		script(t, nodes[0], cli.ExitOK, "check", "a store has only one copy", "run clusterluck store copies kv 3")
+		script(t, nodes[0], cli.ExitOK, "store copies kv 3\nwait --settled")
+		if stdout, _, _ := command(t, "check", to(nodes[0])...); strings.Contains(stdout, "one copy") {
+			t.Errorf("check prints:\n%s", stdout)
+		}
+	})
+}
+
+func TestNodeThatHasLeftAStoreCanStop(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c", "d")
+		script(t, nodes[3], cli.ExitOK, "leave\nwait --restart .\nwait --settled", "d can restart now")
+		stdout, _, _ := command(t, "status\ncheck", to(nodes[3])...)
+		if strings.Contains(stdout, "unfinished") || !strings.Contains(stdout, "store kv no longer needs this node: its keys are on a, b and c") {
+			t.Errorf("got:\n%s", stdout)
+		}
+	})
+}
+
+func TestAdviceOmitsTheStepsThatWereTaken(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c", "d")
+		kill(t, nodes[2], nodes[0])
+		kill(t, nodes[3], nodes[0])
+		script(t, nodes[0], cli.ExitOK, "mremove c d")
+		elapse(10 * time.Second)
+		script(t, nodes[0], cli.ExitDegraded, "check", "if that is gone for good, start 1 empty node, then run clusterluck store accept-loss kv")
+	})
+}
+
+func TestEmptyNodeDoesNotAdviseASecondStore(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b")
+		startStores(t, nodes[0])
+		kill(t, nodes[1], nodes[0])
+		stdout, _, _ := command(t, "check", to(nodes[0])...)
+		if strings.Contains(stdout, "create") || !strings.Contains(stdout, "start b, which may have it") {
+			t.Errorf("got:\n%s", stdout)
+		}
+	})
 }

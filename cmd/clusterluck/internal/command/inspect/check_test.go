@@ -23,8 +23,8 @@ func TestCheckFailsWithTheReasonOfAMember(t *testing.T) {
 		r.gatherReports()
 		r.degradeFor(degrading)
 		var out strings.Builder
-		if err := writeCheck(e, &out, r); err != nil || r.exitError("") == nil || !strings.Contains(out.String(), want) {
-			t.Errorf("want a failure and %q, got %v, %v:\n%s", want, r.exitError(""), err, &out)
+		if err := writeCheck(e, &out, r); err != nil || r.exitError() == nil || !strings.Contains(out.String(), want) {
+			t.Errorf("want a failure and %q, got %v, %v:\n%s", want, r.exitError(), err, &out)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 			t.Errorf("problem %d blocks a restart: %t, want %t", i, r.Degraded, tt.blocks)
 		}
 		r.degradeFor(repairable)
-		if err := r.exitError(""); (err != nil) != tt.fails {
+		if err := r.exitError(); (err != nil) != tt.fails {
 			t.Errorf("problem %d: got the error %v, want a failure: %t", i, err, tt.fails)
 		}
 	}

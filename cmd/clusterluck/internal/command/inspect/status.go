@@ -19,6 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // A memberStatus is one row of the output of status.
@@ -40,14 +41,15 @@ type memberStatus struct {
 
 // A statusReply is the output of status.
 type statusReply struct {
-	Node    string              `json:"node"` // the connected node
-	Ring    string              `json:"ring"`
-	Alone   bool                `json:"alone"`
-	Why     string              `json:"why,omitempty"` // the reason that it is standalone
-	Agree   bool                `json:"agree"`         // all members that replied have the same ring
-	Behind  []string            `json:"behind"`
-	Members []memberStatus      `json:"members"`
-	Pools   []report.PoolShares `json:"pools,omitempty"`
+	Node    string                   `json:"node"` // the connected node
+	Ring    string                   `json:"ring"`
+	Alone   bool                     `json:"alone"`
+	Why     string                   `json:"why,omitempty"` // the reason that it is standalone
+	Agree   bool                     `json:"agree"`         // all members that replied have the same ring
+	Behind  []string                 `json:"behind"`
+	Members []memberStatus           `json:"members"`
+	Pools   []report.PoolShares      `json:"pools,omitempty"`
+	Stores  []clusterhttp.StoreStats `json:"stores,omitempty"`
 	report.Placement
 
 	Settings report.Settings `json:"settings"`
@@ -67,6 +69,7 @@ ping time from the connected node, and QUEUE is the number of casts queued for t
 names the relay if the direct path to a member is broken. STATE also shows whether a member is
 draining or drained.
 If there are pools, POOLS lists those of each live member, and a second table has each pool's shares.
+Another table lists the replicated stores. Their sizes are estimates, which can be a minute old.
 To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
@@ -126,7 +129,7 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	}
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
-	s.Diagnosis = census.Diagnose(v.Listed)
+	s.Diagnosis, s.Stores = census.Diagnose(v.Listed), clusterhttp.Stores(census)
 	if s.Pools, err = v.PoolShares(); err != nil {
 		return s, err
 	}
@@ -203,6 +206,9 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 		return err
 	}
 	if err := report.WritePools(w, s.Pools); err != nil {
+		return err
+	}
+	if err := report.WriteStores(w, s.Stores); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\nOWNS counts only the first owner of each key, not its other replicas.\nThe cluster has %s.\n", s.Settings)
