@@ -36,6 +36,8 @@ func TestPromtoolAlertRules(t *testing.T) {
 		panics    = `clusterluck_server_crashes_total{job="p",instance="a",server="s"}`
 		settling  = `clusterluck_replicated_settling{job="p",instance="a",store="kv"}`
 		noQuorum  = `clusterluck_replicated_no_quorum{job="p",instance="a",store="kv"}`
+		served    = `clusterluck_replicated_requests_total{job="p",instance="a",store="kv",op="get",result="ok"}`
+		unserved  = `clusterluck_replicated_requests_total{job="p",instance="a",store="kv",op="set",result="unavailable"}`
 		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
@@ -110,6 +112,9 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"a quorum returns with a restart", series{noQuorum: "0x20 1 0x38"}, "", ""},
 		{"a store's handoff waits", series{settling: "0x10 1x49"}, "ReplicatedStoreStuck", "p"},
 		{"a new node copies its keys", series{settling: "_x20 1x15 0x23"}, "", ""},
+		{"a store keeps failing some requests", series{served: "0+600x60", unserved: "0x20 0+30x39"}, "ReplicatedRequestsFailing", "p"},
+		{"a crash fails the requests in flight", series{served: "0+600x60", unserved: "0x20 200x39"}, "", ""},
+		{"a store fails one request in a thousand", series{served: "0+1000x60", unserved: "0+1x60"}, "", ""},
 		{"a few calls are canceled", series{server: "0x60", expired: "0+2x60"}, "", ""},
 		{"a server cannot keep up", series{server: "0x60", expired: "0+600x60"}, "CallsExpiring", "p"},
 		{"the default job was never scraped", series{`up{job="clusterluck",instance="a"}`: "0x60"}, "Unseen", "clusterluck"},
