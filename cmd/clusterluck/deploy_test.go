@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path"
 	"regexp"
@@ -61,11 +62,14 @@ func TestDeployFilesUseValidFlags(t *testing.T) {
 	if err := json.Unmarshal([]byte(find("Dockerfile", `(?m)^CMD (\[.*\])$`)), &image); err != nil {
 		t.Fatal(err)
 	}
-	pod := find("kubernetes.yaml", `args:\n((?:\s+- \S+\n)+)`)
+	pod := func(file string) []string {
+		return strings.Fields(strings.ReplaceAll(find(file, `args:\n((?:\s+- \S+\n)+)`), "- ", ""))
+	}
 	for file, args := range map[string][]string{
-		"clusterluck.service": strings.Fields(find("clusterluck.service", `(?m)^ExecStart=\S+ (.*)$`)),
-		"Dockerfile":          image,
-		"kubernetes.yaml":     strings.Fields(strings.ReplaceAll(pod, "- ", "")),
+		"clusterluck.service":   strings.Fields(find("clusterluck.service", `(?m)^ExecStart=\S+ (.*)$`)),
+		"Dockerfile":            image,
+		"kubernetes.yaml":       pod("kubernetes.yaml"),
+		"kubernetes-store.yaml": pod("kubernetes-store.yaml"),
 	} {
 		e := &app.Env{Now: time.Now, Getenv: func(string) string { return "" }}
 		cmd, flags, err := newRoot(e).Find(args)
@@ -78,6 +82,26 @@ func TestDeployFilesUseValidFlags(t *testing.T) {
 		if err != nil || cmd.Name() != "serve" || cmd.Flags().NArg() > 0 || !cmd.Flags().Changed("data-dir") {
 			t.Errorf("%s: %q: %v", file, args, err)
 		}
+	}
+}
+
+// The hook and the jobs that create the store run once the nodes are deployed, where a fault is found late.
+func TestStoreManifestsRunValidCommands(t *testing.T) {
+	lists := regexp.MustCompile(`command: \[(?:/clusterluck, )?(.*)\]|args:\n(\s+- store\n(?:\s+- \S+\n)+)`)
+	var names []string
+	for _, m := range lists.FindAllStringSubmatch(deployed(t, "kubernetes-store.yaml")+deployed(t, "compose-store.yaml"), -1) {
+		args := strings.Fields(strings.NewReplacer(",", "", "- ", "").Replace(m[1] + m[2]))
+		cmd, flags, err := newRoot(&app.Env{Now: time.Now}).Find(args)
+		if err == nil {
+			err = errors.Join(cmd.ParseFlags(flags), cmd.ValidateArgs(cmd.Flags().Args()))
+		}
+		if err != nil {
+			t.Errorf("%q: %v", args, err)
+		}
+		names = append(names, cmd.Name())
+	}
+	if want := []string{"wait", "create", "create"}; !slices.Equal(names, want) {
+		t.Errorf("got the commands %q, want %q", names, want)
 	}
 }
 

@@ -4,8 +4,9 @@
 //	curl -X PUT -d milk 127.0.0.1:7080/keys/cart
 //	curl 127.0.0.1:7080/keys/cart
 //
-// That runs a single node, with its data in the directory kv-data. The guide
-// docs/how-to/replicate-data.md starts a cluster. The routes have no access control.
+// That runs a single node, with its data in the directory kv-data. For a cluster, give each
+// process CLUSTERLUCK_ID, CLUSTERLUCK_DATA_DIR and CLUSTERLUCK_MEET, and run "clusterluck store create kv".
+// The routes have no access control.
 package main
 
 import (

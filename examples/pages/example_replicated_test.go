@@ -2,14 +2,20 @@ package pages_test
 
 import (
 	"context"
+	"errors"
 	"log"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/replicated"
 	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
+	"github.com/clusterluck/clusterluck/membership/service"
 )
 
 func addItem(ctx context.Context, store *replicated.Store, key, item string) error {
@@ -24,6 +30,53 @@ func addItem(ctx context.Context, store *replicated.Store, key, item string) err
 	slices.Sort(items)
 	_, err = store.Put(ctx, key, version, []byte(strings.Join(slices.Compact(items), "\n")))
 	return err
+}
+
+func runFrontEnd(ctx context.Context, routes func(*replicated.Store) http.Handler) error {
+	config, err := service.FromEnv()
+	if err != nil {
+		return err
+	}
+	config.Node.Client, config.Node.Addr = true, ""
+	config.Handler = func(node *membership.Cluster) http.Handler {
+		return routes(replicated.NewClient(node, "kv"))
+	}
+	return service.Run(ctx, config)
+}
+
+func renew(ctx context.Context, store *replicated.Store, session string) (found bool, _ error) {
+	values, version, err := store.Get(ctx, session)
+	if err != nil || len(values) == 0 {
+		return false, err
+	}
+	_, err = store.PutUntil(ctx, session, version, values[0], time.Now().Add(30*time.Minute))
+	return true, err
+}
+
+func TestFrontEndRenewsASession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3)
+		ctx, store := t.Context(), replicated.NewClient(c.AddClient("web"), replicatedtest.ServerName)
+		if err := store.SetUntil(ctx, "session", []byte("ada"), time.Now().Add(2*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if found, err := renew(ctx, store, "session"); !found || err != nil {
+				t.Fatalf("got %v, %v", found, err)
+			}
+			<-time.After(3 * time.Second)
+		}
+		if found, err := renew(ctx, store, "other"); found || err != nil {
+			t.Fatalf("got %v, %v for an absent session", found, err)
+		}
+	})
+}
+
+func TestFrontEndNeedsASeed(t *testing.T) {
+	testenv.NewHome(t).Use(t)
+	if err := runFrontEnd(t.Context(), nil); !errors.Is(err, membership.ErrConfig) {
+		t.Errorf("got %v, want ErrConfig", err)
+	}
 }
 
 func TestCartSurvivesACrash(t *testing.T) {
