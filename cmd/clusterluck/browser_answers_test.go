@@ -183,6 +183,8 @@ func TestBrowserKeepsNoOutdatedAnswer(t *testing.T) {
 		t.Errorf("without its node, the page says %q", got)
 	}
 
+	r.until(textOf("moved")+`.startsWith('The node does not respond')`, 30*time.Second)
 	startServe(t, r.args...)
 	r.until(textOf("owners")+`.startsWith('In the ring') && `+noPreview, time.Minute)
+	r.until(textOf("moved")+`.startsWith('A preview computes')`, 30*time.Second)
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-const problems = `[...document.querySelectorAll('#problems li')].map(li => li.firstChild.textContent)`
+// problems lists the texts of the problems, without the flags with which their commands select the node.
+const problems = `[...document.querySelectorAll('#problems li')].map(li => li.firstChild.textContent.replace(/(?<=clusterluck)( -H \S+)? -p \d+/g, ''))`
 
 // tableRow returns an expression for the text of the row that has the given key.
 func tableRow(table, key string) string {

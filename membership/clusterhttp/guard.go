@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 )
@@ -74,7 +75,11 @@ func (g *guard) admit(next http.HandlerFunc) http.Handler {
 			answer(w, http.StatusForbidden, "access through a proxy requires a token: set --http-token-file, or Config.Token in a program")
 		case g.token != "" && !g.authorized(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			answer(w, http.StatusUnauthorized, "a token is required: open the page as ui?token=TOKEN, or send Authorization: Bearer TOKEN")
+			fault := "a token is required"
+			if hasToken(r) {
+				fault = "the token is wrong"
+			}
+			answer(w, http.StatusUnauthorized, fault+": open the page as ui?token=TOKEN, or send Authorization: Bearer TOKEN")
 		default:
 			next(w, r)
 		}
@@ -89,6 +94,13 @@ func (g *guard) authorized(r *http.Request) bool {
 		return g.matches(strings.TrimLeft(token, " "))
 	}
 	return slices.ContainsFunc(r.CookiesNamed(cookieName(r)), func(c *http.Cookie) bool { return g.matches(c.Value) })
+}
+
+// hasToken reports whether a request offers a token in a place where its route accepts one.
+func hasToken(r *http.Request) bool {
+	inURL := r.URL.Query().Get("token") != "" && path.Base(r.URL.Path) == "ui"
+	scheme, _, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return inURL || strings.EqualFold(scheme, "Bearer") || len(r.CookiesNamed(cookieName(r))) > 0
 }
 
 func (g *guard) matches(token string) bool {

@@ -3,9 +3,12 @@ package clusterhttp
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 // A subject is a noun phrase for one or more members.
@@ -86,18 +89,32 @@ func brief(d time.Duration) string {
 
 // operands returns the end of a command for a POSIX shell, after its flags.
 func operands(args ...string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 	var words []string
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = append(words, "--")
 	}
 	for _, arg := range args {
-		if strings.Trim(arg, plain) != "" {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		words = append(words, arg)
+		words = append(words, quote(arg))
 	}
 	return strings.Join(words, " ")
+}
+
+// quote returns arg as one word for a POSIX shell.
+func quote(arg string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	if strings.Trim(arg, plain) == "" {
+		return arg
+	}
+	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+}
+
+// commandTo returns the name of the command, with the flags that select a node.
+func commandTo(node membership.State) string {
+	host, port, err := net.SplitHostPort(node.Addr)
+	if err != nil || node.Client || node.Registered { // the command finds an instance through its database
+		return "clusterluck"
+	}
+	return "clusterluck" + when(host != "127.0.0.1", " -H "+quote(host)) + " -p " + quote(port)
 }
 
 // commandFor returns the command of a next step for the first of some members.

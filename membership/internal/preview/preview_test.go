@@ -2,12 +2,38 @@ package preview_test
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership/internal/preview"
 )
+
+func TestReplicasOfCountsTheKeysThatKeepOnlyReplicasThatAreDown(t *testing.T) {
+	ring, err := hashring.New(hashring.Options{}, hashring.NodesOf("a", "b", "c")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	delta, err := preview.Changes{Remove: []string{"b"}}.Delta(ring.Snapshot())
+	if err != nil {
+		t.Fatal(err)
+	}
+	onlyDown := func(down ...string) float64 {
+		r, err := preview.ReplicasOf(delta, 2, down)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.OnlyDown / r.Changed
+	}
+
+	if got := onlyDown() + onlyDown("b") + onlyDown("b", "c"); got != 0 {
+		t.Errorf("got a share of %v, although no key loses its last running replica", got)
+	}
+	if a, c := onlyDown("a"), onlyDown("c"); a == 0 || c == 0 || math.Abs(a+c-1) > 1e-9 {
+		t.Errorf("got the shares %v and %v, although each key of b has its other replica on a or c", a, c)
+	}
+}
 
 func TestChangesFillInWhatIsNotGiven(t *testing.T) {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a", Weight: 2, Zone: "east"}, hashring.Node{ID: "b", Weight: 2}, hashring.Node{ID: "c"})

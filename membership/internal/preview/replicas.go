@@ -21,12 +21,14 @@ type Replicas struct {
 	Copies     int                `json:"copies"`
 	Changed    float64            `json:"changed"`     // the keys whose set of replicas changes
 	NoSurvivor float64            `json:"no_survivor"` // the keys that keep none of their replicas
+	OnlyDown   float64            `json:"only_down"`   // the keys that lose a running replica, and keep only some that are down
 	Gains      map[string]float64 `json:"gains"`       // by node
 	Loses      map[string]float64 `json:"loses"`       // by node
 }
 
 // ReplicasOf returns the effect of a change on the given number of replicas, or nil unless that is from 2 to 16.
-func ReplicasOf(delta *hashring.Delta, copies int) (*Replicas, error) {
+// down lists the members that are not running.
+func ReplicasOf(delta *hashring.Delta, copies int, down []string) (*Replicas, error) {
 	if copies < 2 || copies > maxCopies {
 		return nil, nil
 	}
@@ -41,11 +43,29 @@ func ReplicasOf(delta *hashring.Delta, copies int) (*Replicas, error) {
 		r.Changed += share
 		addMissing(r.Gains, m.To, m.From, share)
 		lost := addMissing(r.Loses, m.From, m.To, share)
-		if lost > 0 && lost == len(m.From) {
+		switch {
+		case lost > 0 && lost == len(m.From):
 			r.NoSurvivor += share
+		case losesAllRunning(m, down):
+			r.OnlyDown += share
 		}
 	}
 	return r, nil
+}
+
+// losesAllRunning reports whether a move takes its keys from all their running replicas, of which there is at least one.
+func losesAllRunning(m hashring.ReplicaMove, down []string) bool {
+	hasRunning := false
+	for _, id := range m.From {
+		if slices.Contains(down, id) {
+			continue
+		}
+		if slices.Contains(m.To, id) {
+			return false
+		}
+		hasRunning = true
+	}
+	return hasRunning
 }
 
 // addMissing adds share for each of ids that others lacks, and returns their number.

@@ -24,6 +24,19 @@ func Copies(layout int, stores []Store) int {
 	return cmp.Or(most, layout)
 }
 
+// MissingNodes returns the number of further members that the stores would need after x, if it removes any. A store
+// needs a member for each copy, and cannot finish its handoff with fewer.
+func (x Changes) MissingNodes(before *hashring.Snapshot, stores []Store) (int, error) {
+	if len(x.Remove) == 0 {
+		return 0, nil
+	}
+	after, err := x.Apply(before)
+	if err != nil {
+		return 0, err
+	}
+	return max(Copies(0, stores)-after.Len(), 0), nil
+}
+
 // OwnersEvent is the event to which a store's server replies with the [Location] of a key.
 const OwnersEvent = "owners"
 
