@@ -109,6 +109,8 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"the store's clock is behind", series{`clusterluck_entity_store_clock_offset_seconds{job="p",instance="a",kind="cart"}`: "0x20 -45x39"}, "EntityStoreClockDiffers", "p"},
 		{"a state is unreadable", series{`clusterluck_entity_bad_states_total{job="p",instance="a",kind="cart"}`: "0x20 1x39"}, "EntityStatesUnreadable", "p"},
 		{"replicated keys lack a quorum", series{noQuorum: "0x20 1x5 0x33"}, "ReplicatedStoreStuck", "p"},
+		{"a node has repaired some damage", series{`clusterluck_replicated_damaged{job="p",instance="a",store="kv"}`: "0x20 1x39"}, "ReplicatedStorageBad", "p"},
+		{"a node's disk is full", series{`clusterluck_replicated_storage_failing{job="p",instance="a",store="kv"}`: "0x20 1x39"}, "ReplicatedStorageBad", "p"},
 		{"a quorum returns with a restart", series{noQuorum: "0x20 1 0x38"}, "", ""},
 		{"a store's handoff waits", series{settling: "0x10 1x49"}, "ReplicatedStoreStuck", "p"},
 		{"a new node copies its keys", series{settling: "_x20 1x15 0x23"}, "", ""},

@@ -8,7 +8,7 @@ import (
 )
 
 // writesPerKey limits the writes of one key that a node has in flight. Each of them is an actor in the key's
-// record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes.
+// record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes (rule 9).
 const writesPerKey = 8
 
 // turns makes further writes of a key wait, in the order of their arrival. The zero value is ready to use.
@@ -42,7 +42,7 @@ func (t *turns) take(ctx context.Context, key string) error {
 		err = ctx.Err()
 	}
 	t.exit(key)
-	return fmt.Errorf("earlier writes of the key have not finished: %w", err)
+	return fmt.Errorf("%w: earlier writes of the key have not finished: %w", ErrOverloaded, err)
 }
 
 // end ends a turn.

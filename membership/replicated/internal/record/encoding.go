@@ -11,8 +11,9 @@ var errInvalid = errors.New("invalid record")
 // hasDeadline is added to the length of a value that has a deadline. No value is that long.
 const hasDeadline = 1 << 27
 
-// usualHeaderLen is enough for a cell without its value, unless its numbers are very large.
-const usualHeaderLen = 32
+// usualHeaderLen is enough for a cell without its value, unless its numbers are very large. It leaves room
+// for the checksum that a store appends.
+const usualHeaderLen = 40
 
 // Encode returns the canonical encoding of r, which is nil for the empty record.
 func (r Record) Encode() []byte {
@@ -55,27 +56,35 @@ func appendCell(data []byte, c Cell) []byte {
 	return append(data, c.Value...)
 }
 
-// A summary holds the facts about an encoded record that a read needs.
-type summary struct {
-	live            bool   // it has a value
+// A Summary holds some facts about an encoded record.
+type Summary struct {
+	Values, Bytes int    // the number of its values, and their total length
+	LastStamp     uint64 // the highest stamp of a cell
+	FirstDeadline uint64 // the earliest deadline of a value, or math.MaxUint64
+
 	oldestTombstone uint64 // the lowest stamp of one
 }
 
-// inspect checks that data is the canonical encoding of a record. It does not allocate.
-func inspect(data []byte) (summary, error) {
-	s := summary{oldestTombstone: math.MaxUint64}
+// Summarize checks that data is the canonical encoding of a record. It does not allocate.
+func Summarize(data []byte) (Summary, error) {
+	s := Summary{FirstDeadline: math.MaxUint64, oldestTombstone: math.MaxUint64}
 	var previous Actor
 	for first := true; len(data) > 0; first = false {
 		c, rest, ok := parseCell(data)
 		if !ok || !first && previous.compare(c.Actor) >= 0 {
 			return s, errInvalid
 		}
+		previous, data = c.Actor, rest
+
+		s.LastStamp = max(s.LastStamp, c.Stamp)
+		if c.Deadline != 0 {
+			s.FirstDeadline = min(s.FirstDeadline, c.Deadline)
+		}
 		if c.Value != nil {
-			s.live = true
+			s.Values, s.Bytes = s.Values+1, s.Bytes+len(c.Value)
 		} else {
 			s.oldestTombstone = min(s.oldestTombstone, c.Stamp)
 		}
-		previous, data = c.Actor, rest
 	}
 	return s, nil
 }

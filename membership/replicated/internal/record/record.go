@@ -3,6 +3,7 @@
 package record
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 )
@@ -40,7 +41,7 @@ func (a Actor) compare(b Actor) int {
 
 // Merge merges an encoded record into r, which then shares its values with data. After an error, r is unchanged.
 func (r *Record) Merge(data []byte) error {
-	if _, err := inspect(data); err != nil {
+	if _, err := Summarize(data); err != nil {
 		return err
 	}
 	for len(data) > 0 {
@@ -67,6 +68,27 @@ func (r *Record) add(c Cell) {
 
 func (r Record) find(a Actor) (int, bool) {
 	return slices.BinarySearchFunc(r, a, func(c Cell, a Actor) int { return c.Actor.compare(a) })
+}
+
+// Disputes returns the dots to which r and a valid encoded record give different values. Only damage can
+// cause that. A merge keeps the values of r.
+func (r Record) Disputes(data []byte) (dots []Dot) {
+	for len(r) > 0 && len(data) > 0 {
+		var c Cell
+		c, data, _ = parseCell(data)
+		if own := r.ValueOf(c.Dot); own != nil && c.Value != nil && !bytes.Equal(own, c.Value) {
+			dots = append(dots, c.Dot)
+		}
+	}
+	return dots
+}
+
+// ValueOf returns the value that the write d has added, or nil if r does not have it.
+func (r Record) ValueOf(d Dot) []byte {
+	if i, found := r.find(d.Actor); found && r[i].Count == d.Count {
+		return r[i].Value
+	}
+	return nil
 }
 
 // Covers reports whether r has the write d, or a later one of its actor.
@@ -123,16 +145,16 @@ func (r *Record) Reclaim(horizon uint64) {
 }
 
 // Reclaimed is like [Record.Reclaim] for an encoded record. It returns data itself if it drops nothing.
-// It also reports whether the record has a value.
-func Reclaimed(data []byte, horizon uint64) (result []byte, live bool, err error) {
-	s, err := inspect(data)
+// It also returns the summary of data.
+func Reclaimed(data []byte, horizon uint64) (result []byte, s Summary, err error) {
+	s, err = Summarize(data)
 	if err != nil || s.oldestTombstone >= horizon {
-		return data, s.live, err
+		return data, s, err
 	}
 	var r Record
 	err = r.Merge(data)
 	r.Reclaim(horizon)
-	return r.Encode(), s.live, err
+	return r.Encode(), s, err
 }
 
 // Values returns the values of r, without copying them.

@@ -17,7 +17,8 @@ type Mark struct {
 	Run uint64
 	// Start is the last commit that the run found on the disk.
 	Start uint64
-	// Commit is the last durable commit of the run. It is greater than Start.
+	// Commit is the last durable commit of the run. It equals Start until the run has asked the
+	// other nodes for their marks.
 	Commit uint64
 }
 
@@ -61,6 +62,21 @@ func (t Table) Restored(disk string, own Mark) bool {
 	}
 	t[disk] = restored
 	return true
+}
+
+// Select returns the marks of the given disks, with the zero mark for one that t lacks. It adds those of all
+// disks that are known to be restored, so that this knowledge reaches them.
+func (t Table) Select(disks []string) Table {
+	selected := make(Table, len(disks))
+	for _, disk := range disks {
+		selected[disk] = t[disk]
+	}
+	for disk, m := range t {
+		if m == restored {
+			selected[disk] = m
+		}
+	}
+	return selected
 }
 
 // Retain forgets the disks that do not satisfy keep.

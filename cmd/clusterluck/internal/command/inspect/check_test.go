@@ -62,6 +62,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("replicated-no-quorum")}, "some keys have no quorum", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-storage", "a")}, "cannot use their storage: a", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-stale", "a")}, "stale data: a", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-damage", "a")}, "recent damage: a", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-missing", "a")}, "missing replicas: a", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-handoff")}, "a store has an unfinished handoff", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-one-copy")}, "a store has only one copy", false, false},

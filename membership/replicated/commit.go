@@ -1,0 +1,259 @@
+package replicated
+
+// This file has a disk's writes.
+//
+// Concurrent updates wait in a list. Whichever gets the lock stages all of them in one commit, writes that,
+// and answers them. Until the Write has succeeded the commit is pending, and reads show the records from before
+// it. If the Write fails, the commit stays pending, so reads go on. The next commit then takes back
+// whatever the storage shows of it.
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+)
+
+// An update replaces the record of each operation's key with the result of apply, and deletes it if that is nil.
+// The stored record is valid only until apply returns, which may return it to leave it unchanged.
+type update struct {
+	at    fence
+	ops   []operation
+	apply func(s *state, i int, stored []byte) ([]byte, error)
+	done  chan error
+}
+
+// update applies an update if the fence holds, and waits until it is durable. After an error of apply, the
+// earlier operations still take effect.
+func (d *disk) update(at fence, ops []operation, apply func(s *state, i int, stored []byte) ([]byte, error)) error {
+	if _, err := d.check(at); err != nil || len(ops) == 0 {
+		return err
+	}
+	u := &update{at, ops, apply, make(chan error, 1)}
+	d.mu.Lock()
+	d.waiting = append(d.waiting, u)
+	d.mu.Unlock()
+
+	select {
+	case err := <-u.done:
+		return err
+	case d.writer <- struct{}{}:
+		defer func() { <-d.writer }()
+		d.commitWaiting()
+		return <-u.done
+	}
+}
+
+func (d *disk) commitWaiting() {
+	d.mu.Lock()
+	updates := d.waiting
+	d.waiting = nil
+	d.mu.Unlock()
+
+	c := newCommit()
+	errs := make([]error, len(updates))
+	for i, u := range updates {
+		errs[i] = d.stage(c, u)
+	}
+
+	var err error
+	if len(c.edits) > 0 {
+		err = d.commit(c)
+	}
+	for i, u := range updates {
+		if err != nil {
+			errs[i] = err
+		}
+		u.done <- errs[i]
+	}
+}
+
+// stage adds the edits of u to c.
+func (d *disk) stage(c *commit, u *update) error {
+	s, err := d.check(u.at)
+	if err != nil {
+		return err
+	}
+
+	var i int
+	editStored := d.getter(func(e entry) error {
+		after, err := u.apply(s, i, e.data)
+		if err == nil && !bytes.Equal(after, e.data) {
+			c.edits[string(e.stored)] = edit{bytes.Clone(e.data), after}
+		}
+		return err
+	})
+	for i = 0; i < len(u.ops) && err == nil; i++ {
+		stored := u.ops[i].Key
+		switch e, staged := c.edits[string(stored)]; {
+		case !isRecordKey(stored):
+			err = fmt.Errorf("invalid storage key %q", stored)
+		case !staged:
+			err = editStored(stored)
+		default:
+			if e.after, err = u.apply(s, i, e.after); err == nil {
+				c.edits[string(stored)] = e
+			}
+		}
+	}
+	return err
+}
+
+// An edit is the change of one record. Nil stands for an absent key.
+type edit struct{ before, after []byte }
+
+// A commit is one Write of the storage. It does not change once it is pending.
+type commit struct {
+	edits map[string]edit   // by storage key
+	batch map[string][]byte // further entries, as they are stored
+	state *state            // the new state, or nil
+	marks *storedMarks      // the new marks, or nil
+
+	// digest replaces the disk's digest, if batch changes records.
+	digest *uint64
+}
+
+func newCommit() *commit {
+	return &commit{edits: make(map[string]edit), batch: make(map[string][]byte)}
+}
+
+// entryBefore returns the record of a storage key before c, if c edits it. The commit may be nil.
+func (c *commit) entryBefore(stored []byte) (_ entry, edited bool) {
+	if c == nil {
+		return entry{}, false
+	}
+	e, edited := c.edits[string(stored)]
+	return entry{stored, e.before, hashRecord(stored, e.before)}, edited
+}
+
+// removalsIn returns the number of records that c removes from the buckets from first to last. It may be nil.
+func (c *commit) removalsIn(first, last bucket) (n int) {
+	if c == nil {
+		return 0
+	}
+	for stored, e := range c.edits {
+		if b := bucketOf(stored); e.before != nil && e.after == nil && first <= b && b <= last {
+			n++
+		}
+	}
+	return n
+}
+
+// commit writes c. The caller holds the lock.
+func (d *disk) commit(c *commit) error {
+	number := d.nextNumber(c)
+	failed := d.pending.Load()
+	if failed != nil {
+		if err := d.undo(failed, c); err != nil {
+			return err
+		}
+	}
+	digest, err := d.encode(c, number)
+	if err != nil {
+		return err
+	}
+
+	d.pending.Store(c)
+	if err := d.write(c.batch); err != nil {
+		return err
+	}
+
+	// A reply that shows the commit must carry its mark, so the number changes first (rule 14).
+	d.commits.Store(number)
+	d.digest = digest
+	d.contents.apply(c.edits, failed != nil)
+	if c.state != nil {
+		d.state.Store(c.state)
+	}
+	if c.marks != nil {
+		d.marks.saved = *c.marks
+	}
+	d.pending.Store(nil)
+	return nil
+}
+
+// nextNumber returns the disk's commit number after c.
+func (d *disk) nextNumber(c *commit) uint64 {
+	switch {
+	case !d.numbering:
+		// The starts of a restored disk that reach nobody would use up the numbers that it has forgotten.
+		return d.commits.Load()
+	case c.state == nil && len(c.edits)+len(c.batch) == 0:
+		// If a commit of only marks had a number, two nodes would keep changing each other's marks.
+		return d.commits.Load()
+	}
+	return d.commits.Load() + 1
+}
+
+// undo makes c restore what the storage shows of a failed commit. It omits the records that need no change, so
+// that it can succeed on a full disk.
+func (d *disk) undo(failed, c *commit) error {
+	for stored, e := range failed.edits {
+		shown, err := d.rawValue(stored)
+		if err != nil {
+			return d.noteUnreadable(err)
+		}
+		if bytes.Equal(shown, withChecksum([]byte(stored), slices.Clip(e.before))) {
+			continue
+		}
+		d.undos.Add(1)
+		if _, edited := c.edits[stored]; !edited {
+			c.edits[stored] = edit{e.before, e.before}
+		}
+	}
+	d.includeOwnKeys(c)
+	return nil
+}
+
+// flush waits for the commit in progress, and leaves no failed one pending. It returns the disk's digest.
+func (d *disk) flush() (digest uint64, err error) {
+	err = d.locked(func() (err error) {
+		if d.pending.Load() != nil {
+			err = d.commit(newCommit())
+		}
+		digest = d.digest
+		return err
+	})
+	return digest, err
+}
+
+// includeOwnKeys makes c write the state and the marks, also if they do not change.
+func (d *disk) includeOwnKeys(c *commit) {
+	if c.state == nil {
+		c.state = d.state.Load()
+	}
+	if c.marks == nil {
+		saved := d.marks.saved
+		c.marks = &saved
+	}
+}
+
+// rewriteOwnKeys stores the state, the commit number and the marks again.
+func (d *disk) rewriteOwnKeys() error {
+	return d.locked(func() error {
+		c := newCommit()
+		d.includeOwnKeys(c)
+		return d.commit(c)
+	})
+}
+
+// encode adds all entries of c to its batch, and returns the disk's digest after it.
+func (d *disk) encode(c *commit, number uint64) (digest uint64, err error) {
+	digest = d.digest
+	if c.digest != nil {
+		digest = *c.digest
+	}
+	for stored, e := range c.edits {
+		key := []byte(stored)
+		c.batch[stored] = withChecksum(key, e.after)
+		digest += hashRecord(key, e.after) - hashRecord(key, e.before)
+	}
+	c.batch[commitKey] = encodeCommit(number, digest)
+
+	if c.state != nil {
+		c.batch[stateKey], err = encodeState(c.state)
+	}
+	if c.marks != nil && err == nil {
+		c.batch[marksKey], err = c.marks.encode()
+	}
+	return digest, err
+}

@@ -1,0 +1,135 @@
+package replicated
+
+// This file has what a disk remembers of its records.
+
+import (
+	"math"
+	"sync"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+)
+
+// A bucket is one of 2^20 equal ranges of positions. A disk counts the records in each, because damage to a
+// storage key hides a record from a lookup, where no checksum can show it.
+type bucket int
+
+const (
+	bucketShift    = hashring.PositionBits - 20
+	bucketsPerPage = 1 << 10
+	bucketPages    = endOfRing >> bucketShift / bucketsPerPage
+)
+
+// bucketOf returns the bucket of a storage key that lies between those of two positions.
+func bucketOf[Key string | []byte](stored Key) bucket {
+	return bucket(min(positionOf(stored), endOfRing-1) >> bucketShift)
+}
+
+// start returns the lowest storage key of b.
+func (b bucket) start() string { return positionKey(uint64(b) << bucketShift) }
+
+// totals holds the facts about all records of a disk.
+type totals struct {
+	keys, bytes   int64  // the keys that have values, and their size with those values
+	mostSiblings  int    // it falls only with a scrub
+	lastStamp     uint64 // the highest stamp, including those of records that are gone
+	firstDeadline uint64 // no value expires earlier; it rises only with a scrub
+}
+
+// An inventory counts records.
+type inventory struct {
+	totals
+	pages      [bucketPages]*[bucketsPerPage]int32 // the number of records in each bucket; nil for an empty page
+	pageTotals [bucketPages]int32
+}
+
+func newInventory() *inventory { return &inventory{totals: totals{firstDeadline: math.MaxUint64}} }
+
+// add adds a valid record to the inventory if sign is 1, and removes it if sign is -1.
+func (v *inventory) add(stored, data []byte, sign int32) {
+	if len(data) == 0 {
+		return
+	}
+	b := bucketOf(stored)
+	page := b / bucketsPerPage
+	if v.pages[page] == nil {
+		v.pages[page] = new([bucketsPerPage]int32)
+	}
+	v.pages[page][b%bucketsPerPage] += sign
+	v.pageTotals[page] += sign
+
+	s, _ := record.Summarize(data)
+	if s.Values > 0 {
+		v.keys += int64(sign)
+		v.bytes += int64(sign) * int64(len(stored)-positionLen+s.Bytes)
+	}
+	if sign > 0 {
+		v.mostSiblings = max(v.mostSiblings, s.Values)
+		v.lastStamp = max(v.lastStamp, s.LastStamp)
+		v.firstDeadline = min(v.firstDeadline, s.FirstDeadline)
+	}
+}
+
+// count returns the number of records in the buckets from first to last.
+func (v *inventory) count(first, last bucket) (n int) {
+	for b := first; b <= last; {
+		page := b / bucketsPerPage
+		nextPage := (page + 1) * bucketsPerPage
+		if whole := b%bucketsPerPage == 0 && nextPage <= last+1; whole || v.pages[page] == nil {
+			n += int(v.pageTotals[page])
+			b = nextPage
+			continue
+		}
+		n += int(v.pages[page][b%bucketsPerPage])
+		b++
+	}
+	return n
+}
+
+// contents is the inventory of a disk's durable records. It is safe for concurrent use.
+type contents struct {
+	mu        sync.Mutex
+	inventory *inventory
+	removals  uint64 // counts the commits after which a scan may have missed a record without any damage
+}
+
+func (c *contents) replace(v *inventory) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.inventory = v
+	c.removals++
+}
+
+// apply records the edits of a commit.
+func (c *contents) apply(edits map[string]edit, undoes bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	removes := undoes
+	for stored, e := range edits {
+		c.inventory.add([]byte(stored), e.before, -1)
+		c.inventory.add([]byte(stored), e.after, 1)
+		removes = removes || e.after == nil
+	}
+	if removes {
+		c.removals++
+	}
+}
+
+// count returns the number of records in the buckets from first to last, and that of the removals so far.
+func (c *contents) count(first, last bucket) (records int, removals uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inventory.count(first, last), c.removals
+}
+
+// withTotals calls f with the totals, which it may change.
+func (c *contents) withTotals(f func(*totals)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f(&c.inventory.totals)
+}
+
+func (c *contents) totals() (t totals) {
+	c.withTotals(func(current *totals) { t = *current })
+	return t
+}

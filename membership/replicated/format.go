@@ -1,0 +1,190 @@
+package replicated
+
+// This file reads and writes the entries of a Storage. docs/internals/replicated.md specifies the format.
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/fxamacker/cbor/v2"
+	"github.com/zeebo/xxh3"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+)
+
+// A Storage holds these keys in addition to the records.
+const (
+	format = 2
+
+	stateKey  = "state"  // the byte format, and the state in CBOR
+	commitKey = "serial" // the number of the last commit and the digest of the records, in eight bytes each
+	marksKey  = "seen"   // the marks, in CBOR
+)
+
+var ownKeys = []string{stateKey, commitKey, marksKey}
+
+const refillAdvice = "move it aside and start the node on an empty storage, which copies its keys from the others"
+
+// hashRecord returns the checksum of a value and its storage key, which is 0 for an absent key.
+func hashRecord(stored, data []byte) uint64 {
+	if len(data) == 0 {
+		return 0
+	}
+	return xxh3.HashSeed(data, xxh3.Hash(stored))
+}
+
+// withChecksum appends the checksum to the data of a storage key. It returns nil for no data, which deletes the key.
+func withChecksum(stored, data []byte) []byte {
+	if len(data) == 0 {
+		return nil
+	}
+	return binary.BigEndian.AppendUint64(data, hashRecord(stored, data))
+}
+
+// verifyChecksum returns the data and the checksum in a stored value, and reports whether they match.
+func verifyChecksum(stored, value []byte) (data []byte, sum uint64, ok bool) {
+	end := len(value) - checksumLen
+	if end <= 0 {
+		return nil, 0, false
+	}
+	data, sum = value[:end:end], binary.BigEndian.Uint64(value[end:])
+	return data, sum, sum == hashRecord(stored, data)
+}
+
+func encodeState(s *state) ([]byte, error) {
+	data, err := cbor.Marshal(s)
+	return withChecksum([]byte(stateKey), append([]byte{format}, data...)), err
+}
+
+func encodeCommit(number, digest uint64) []byte {
+	data := binary.BigEndian.AppendUint64(make([]byte, 0, 16+checksumLen), number)
+	return withChecksum([]byte(commitKey), binary.BigEndian.AppendUint64(data, digest))
+}
+
+// rawValue returns a copy of the value of a storage key, with its checksum. It is nil for an absent key.
+func (d *disk) rawValue(key string) (value []byte, err error) {
+	err = d.scan([]byte(key), func(k, v []byte) bool {
+		if string(k) == key {
+			value = bytes.Clone(v)
+		}
+		return false
+	})
+	return value, err
+}
+
+// load reads all but the records.
+func (d *disk) load() (s state, err error) {
+	values := make(map[string][]byte)
+	for _, key := range ownKeys {
+		if values[key], err = d.rawValue(key); err != nil {
+			return s, fmt.Errorf("%s cannot be read: %w: if that lasts, %s", d.name(), err, refillAdvice)
+		}
+	}
+
+	value := values[stateKey]
+	switch _, _, intact := verifyChecksum([]byte(stateKey), value); {
+	case len(value) == 0:
+		return d.firstState()
+	case intact && value[0] == format:
+		s, err = d.loadFormat2(values)
+	case intact:
+		return s, fmt.Errorf("%s has format %d, and this version reads formats up to %d", d.name(), value[0], format)
+	case value[0] == 1:
+		s, err = d.loadFormat1(values)
+	default:
+		err = errors.New("its checksum is wrong")
+	}
+
+	switch {
+	case err != nil:
+		return s, fmt.Errorf("%s has an invalid state: %w: %s", d.name(), err, refillAdvice)
+	case s.Node != d.node:
+		return s, fmt.Errorf("%s belongs to node %q, not %q: start the node with that ID, or on an empty storage", d.name(), s.Node, d.node)
+	}
+	return s, nil
+}
+
+func (d *disk) firstState() (state, error) {
+	empty := true
+	err := d.scan(nil, func(_, _ []byte) bool {
+		empty = false
+		return false
+	})
+	if !empty {
+		err = fmt.Errorf("%s is not empty, and does not hold a store: if it is damaged, %s", d.name(), refillAdvice)
+	}
+
+	// A new disk has forgotten nothing, and has nothing to inspect.
+	d.numbering = true
+	d.verified.Store(true)
+	d.health.Store(&health{inspected: true})
+	return state{Node: d.node, Disk: newID(), Unfilled: true}, err
+}
+
+// loadFormat2 decodes the values of ownKeys, of which the state is intact.
+func (d *disk) loadFormat2(values map[string][]byte) (s state, err error) {
+	if data, _, ok := verifyChecksum([]byte(commitKey), values[commitKey]); ok && len(data) == 16 {
+		d.commits.Store(binary.BigEndian.Uint64(data))
+		d.digest = binary.BigEndian.Uint64(data[8:])
+	} else {
+		d.noteDamage(errors.New("its commit number is damaged"))
+	}
+
+	// The marks concern other disks, and the polls bring them back.
+	if data, _, ok := verifyChecksum([]byte(marksKey), values[marksKey]); !ok || d.marks.load(data) != nil {
+		d.reportDamage(errors.New("its marks are damaged"))
+	}
+
+	value := values[stateKey]
+	return s, cbor.Unmarshal(value[1:len(value)-checksumLen], &s)
+}
+
+// loadFormat1 decodes the values of ownKeys in format 1, which has no checksums. The next commit stores them
+// in format 2, and [disk.upgrade] does the rest.
+func (d *disk) loadFormat1(values map[string][]byte) (s state, err error) {
+	if err := cbor.Unmarshal(values[stateKey][1:], &s); err != nil {
+		return s, err
+	}
+	if len(values[commitKey]) != 8 {
+		return s, errors.New("it has no commit number")
+	}
+	d.commits.Store(binary.BigEndian.Uint64(values[commitKey]))
+	s.UpgradeFrom = []byte{recordPrefix}
+	if data := values[marksKey]; data != nil {
+		err = d.marks.load(data)
+	}
+	return s, err
+}
+
+// upgrade adds their checksums to the records that still have format 1.
+func (d *disk) upgrade() (err error) {
+	for len(d.state.Load().UpgradeFrom) > 0 && err == nil {
+		err = d.locked(d.upgradePage)
+	}
+	return err
+}
+
+// upgradePage upgrades the next page of records. The commit also stores where the rest begins, so a crash
+// loses nothing. The caller holds the lock.
+func (d *disk) upgradePage() (err error) {
+	s, digest, c := *d.state.Load(), d.digest, newCommit()
+	s.UpgradeFrom, err = d.scanPage(s.UpgradeFrom, func(stored, value []byte) {
+		data, _, upgraded := verifyChecksum(stored, value) // by a commit that has failed, but is shown
+		if !upgraded {
+			data = value
+		}
+
+		// An invalid record gets no checksum, so the inspection finds it.
+		if _, err := record.Summarize(data); err == nil && isRecordKey(stored) {
+			c.batch[string(stored)] = withChecksum(stored, bytes.Clone(data))
+			digest += hashRecord(stored, data)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	c.state, c.digest = &s, &digest
+	return d.commit(c)
+}
