@@ -57,7 +57,7 @@ func (w *witness) handleMark(ctx context.Context, from genserver.From, mark stri
 		if !found {
 			w.store.Client.Fence.Doubt() // both sides must learn of a split
 		}
-		return protocol.MarkReply{Missing: !found, Stops: !found}, nil
+		return protocol.MarkReply{Missing: !found}, nil
 	})
 }
 
