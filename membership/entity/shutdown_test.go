@@ -88,7 +88,9 @@ func TestDrainWithAnEndedContextStillStartsTheHandoff(t *testing.T) {
 func TestDiscardedStatesAreLoggedWithTheCause(t *testing.T) {
 	for cause, discard := range map[string]func(*entity.Host, *membership.Cluster){
 		"closed without draining": func(*entity.Host, *membership.Cluster) {},
-		"left or was removed":     func(_ *entity.Host, c *membership.Cluster) { c.Leave(context.Background()) },
+		"left or was removed": func(_ *entity.Host, c *membership.Cluster) {
+			membership.Operator{Kernel: c.Kernel(), Node: c.ID(), Discard: true}.Leave(context.Background())
+		},
 	} {
 		var log bytes.Buffer
 		logger := slog.New(slog.NewTextHandler(&log, nil))
