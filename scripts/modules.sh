@@ -5,7 +5,7 @@
 root=$(sed -n 's/^module //p' go.mod)
 
 # The released modules, by directory, each after the siblings that it requires.
-released=(. transport membership membership/replicated/boltstore observe cmd/ringbench cmd/clusterluck)
+released=(. transport membership membership/replicated/boltstore membership/replicated/pebblestore observe cmd/ringbench cmd/clusterluck)
 
 # use_local_remote DIR copies HEAD and the tags to a new bare repository in DIR,
 # and makes the go command fetch this project's modules from there.

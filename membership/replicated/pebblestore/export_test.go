@@ -1,0 +1,15 @@
+package pebblestore
+
+// OpenOn opens a storage whose database uses the given file system.
+var OpenOn = open
+
+// StartFlush makes Pebble start a new log, and move the old one into tables in the background.
+func (s *Storage) StartFlush() error {
+	_, err := s.use(func(db *database) (err error) {
+		if !db.readOnly {
+			_, err = db.pebble.AsyncFlush()
+		}
+		return err
+	})
+	return err
+}

@@ -1,0 +1,102 @@
+package pebblestore
+
+// Pebble takes damage in its manifest or its last log for a write that a crash has interrupted. It drops the
+// rest of that file, and deletes the tables that the rest names. After Close no write was interrupted, so Close
+// records the checksums of those files in a seal, and Open refuses files that differ from it.
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const sealName = "CLOSED"
+
+// seal writes the seal if it can. Without one, as on a full disk, the next Open proceeds as after a crash.
+func seal(dir string) {
+	lines, err := checksums(dir)
+	if err != nil {
+		return
+	}
+	draft := filepath.Join(dir, sealName+".new")
+	defer os.Remove(draft)
+	f, err := os.Create(draft)
+	if err != nil {
+		return
+	}
+
+	_, err = f.WriteString(strings.Join(lines, ""))
+	if errors.Join(err, f.Sync(), f.Close()) == nil {
+		_ = os.Rename(draft, filepath.Join(dir, sealName))
+	}
+}
+
+// unseal compares the files with the seal, if there is one, and then removes it.
+func unseal(dir string) error {
+	path := filepath.Join(dir, sealName)
+	sealed, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	lines, err := checksums(dir)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(string(sealed)) {
+		if !slices.Contains(lines, line) {
+			name, _, _ := strings.Cut(line, " ")
+			return fmt.Errorf("the file %q has changed since the storage was closed%.0w", name, errDamaged)
+		}
+	}
+
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	return syncDir(dir)
+}
+
+// checksums returns a line for each manifest and log, and for the markers, which name the current manifest.
+func checksums(dir string) (lines []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		name := e.Name()
+		if !isManifest(name) && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, "marker.") {
+			continue
+		}
+
+		f, err := os.Open(filepath.Join(dir, name))
+		if err != nil {
+			return nil, err
+		}
+		sum := crc32.NewIEEE()
+		size, err := io.Copy(sum, f)
+		if err := errors.Join(err, f.Close()); err != nil {
+			return nil, err
+		}
+		lines = append(lines, fmt.Sprintf("%s %d %08x\n", name, size, sum.Sum32()))
+	}
+	return lines, nil
+}
+
+// syncDir makes the entries of a directory durable.
+func syncDir(path string) error {
+	dir, err := vfs.Default.OpenDir(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
