@@ -3,6 +3,7 @@ package replicated
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +16,7 @@ import (
 
 const (
 	members  = 3
-	replyMax = time.Minute
+	replyMax = 3 * time.Minute
 )
 
 // A cluster is the processes of one contender.
@@ -23,43 +24,64 @@ type cluster struct {
 	contender string
 	dir       string
 	processes []*child.Child
+	addrs     []string
 }
 
-func startCluster(contender string) (*cluster, error) {
-	dir, err := os.MkdirTemp("", "compare-replicated-")
-	if err != nil {
-		return nil, err
+// clusters holds a cluster for each contender.
+type clusters []*cluster
+
+func startClusters() (all clusters, err error) {
+	for _, contender := range contenders {
+		c := &cluster{contender: contender}
+		all = append(all, c)
+		if err := c.start(); err != nil {
+			all.close()
+			return nil, fmt.Errorf("%s: %w", contender, err)
+		}
 	}
-	c := &cluster{contender: contender, dir: dir}
-	if err := c.start(); err != nil {
+	return all, nil
+}
+
+func (all clusters) close() {
+	for _, c := range all {
 		c.close()
-		return nil, err
 	}
-	return c, nil
 }
 
-func (c *cluster) start() error {
+func (c *cluster) start() (err error) {
+	if c.dir, err = os.MkdirTemp("", "compare-replicated-"); err != nil {
+		return err
+	}
+	for range members {
+		if err := c.addProcess(); err != nil {
+			return err
+		}
+	}
+	return c.join(c.processes)
+}
+
+// addProcess starts a member that has yet to join.
+func (c *cluster) addProcess() error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	var addrs []string
-	for i := range members {
-		p, err := child.Start(exec.Command(self, Flag))
-		if err != nil {
-			return err
-		}
-		c.processes = append(c.processes, p)
-		r, err := ask(p, order{Open: &setup{c.contender, i, filepath.Join(c.dir, strconv.Itoa(i))}})
-		if err != nil {
-			return err
-		}
-		addrs = append(addrs, r.Addr)
+	p, err := child.Start(exec.Command(self, Flag))
+	if err != nil {
+		return err
 	}
 
-	// A member of etcd is ready only once the others have joined.
-	for _, o := range []order{{Join: addrs}, {Await: true}} {
-		for _, p := range c.processes {
+	index := len(c.processes)
+	c.processes = append(c.processes, p)
+	r, err := ask(p, order{Open: &setup{c.contender, index, filepath.Join(c.dir, strconv.Itoa(index))}})
+	c.addrs = append(c.addrs, r.Addr)
+	return err
+}
+
+// join returns once the given members serve. A member of etcd is ready only once the others have joined.
+func (c *cluster) join(processes []*child.Child) error {
+	for _, o := range []order{{Join: c.addrs}, {Await: true}} {
+		for _, p := range processes {
 			if _, err := ask(p, o); err != nil {
 				return err
 			}
@@ -68,18 +90,41 @@ func (c *cluster) start() error {
 	return nil
 }
 
-// rate runs a load in each member in turn, and returns the median of the requests per second. The members
-// of etcd differ, because one is the leader.
-func (c *cluster) rate(l load) (float64, error) {
-	var rates measure.Series
-	for _, p := range c.processes {
-		r, err := ask(p, order{Load: &l})
-		if err != nil {
-			return 0, err
-		}
-		rates.Samples = append(rates.Samples, r.Rate)
+// grow adds a member, and returns the time from its join until it has its keys.
+func (c *cluster) grow() (time.Duration, error) {
+	index := len(c.processes)
+	if err := c.addProcess(); err != nil {
+		return 0, err
 	}
-	return rates.Median(), nil
+	if _, err := ask(c.processes[0], order{Admit: c.addrs[index]}); err != nil {
+		return 0, err
+	}
+
+	start := time.Now()
+	err := c.join(c.processes[index:])
+	return time.Since(start), err
+}
+
+// run runs a load in one member.
+func (c *cluster) run(member int, l load) (sample, error) {
+	r, err := ask(c.processes[member], order{Load: &l})
+	return sample{float64(r.Ops) / r.Elapsed.Seconds(), r.Ops}, err
+}
+
+// runInEach runs a load in each member in turn, and returns the median rate. The members of etcd differ,
+// because one is the leader.
+func (c *cluster) runInEach(l load) (sample, error) {
+	var rates measure.Series
+	var ops int64
+	for member := range c.processes {
+		s, err := c.run(member, l)
+		if err != nil {
+			return sample{}, err
+		}
+		rates.Samples = append(rates.Samples, s.rate)
+		ops += s.ops
+	}
+	return sample{rates.Median(), ops}, nil
 }
 
 func (c *cluster) close() {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
@@ -27,6 +28,17 @@ func openEtcd(s setup) (member, error) {
 
 func (m *etcdMember) addr() string { return m.reserved.Addr().String() }
 
+// admit retries, because etcd refuses until all members have been connected for five seconds.
+func (m *etcdMember) admit(ctx context.Context, addr string) (err error) {
+	for range 100 {
+		if _, err = m.client.MemberAdd(ctx, []string{"http://" + addr}); err == nil {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return err
+}
+
 func (m *etcdMember) join(_ context.Context, addrs []string) (err error) {
 	var peers []string
 	for i, addr := range addrs {
@@ -39,6 +51,9 @@ func (m *etcdMember) join(_ context.Context, addrs []string) (err error) {
 	c.AdvertisePeerUrls = c.ListenPeerUrls
 	c.ListenClientUrls = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	c.AdvertiseClientUrls = c.ListenClientUrls
+	if m.Index >= members {
+		c.ClusterState = embed.ClusterStateFlagExisting
+	}
 
 	m.reserved.Close()
 	m.server, err = embed.StartEtcd(c)
@@ -63,4 +78,19 @@ func (m *etcdMember) get(ctx context.Context, key string) ([]byte, error) {
 		return nil, err
 	}
 	return r.Kvs[0].Value, nil
+}
+
+// countKeys reads large pages, because etcd counts the whole rest of the range for each.
+func (m *etcdMember) countKeys(ctx context.Context) (n int64, err error) {
+	for from := "\x00"; ; {
+		r, err := m.client.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithKeysOnly(), clientv3.WithLimit(50_000))
+		if err != nil {
+			return n, err
+		}
+		n += int64(len(r.Kvs))
+		if !r.More {
+			return n, nil
+		}
+		from = string(r.Kvs[len(r.Kvs)-1].Key) + "\x00"
+	}
 }

@@ -1,9 +1,10 @@
-// Package replicated compares the replicated store with etcd. Each has three members in child processes, with
-// their data in a temporary directory, and the callers run inside one member.
+// Package replicated compares the replicated store, on each of its storages, with etcd. Each contender has three
+// members in child processes, with their data in a temporary directory, and the callers run inside one member.
 package replicated
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
@@ -12,107 +13,161 @@ import (
 
 // The names of the contenders.
 const (
-	ours = "clusterluck"
-	etcd = "etcd"
+	bolt   = "boltstore"
+	pebble = "pebblestore"
+	etcd   = "etcd"
 )
 
-// A load is a closed loop of one kind of request.
-type load struct {
-	Op       string // "set" or "get"
-	Callers  int
-	Size     int // of a value
-	Duration time.Duration
+var (
+	storages   = []string{bolt, pebble}
+	contenders = []string{bolt, pebble, etcd}
+)
+
+// A goal holds the least ratio of our rate to etcd's, for each of storages. A ratio of 0 is no goal.
+type goal [2]float64
+
+func (g goal) describe(what string) string {
+	text := fmt.Sprintf("%s at %gx etcd's rate", what, g[0])
+	if g[1] > 0 {
+		text += fmt.Sprintf(", and on pebblestore at %gx", g[1])
+	}
+	return text
 }
 
-// A goal is the least ratio of our rates to etcd's.
-type goal struct {
+// A smallStore is a benchmark in which each caller has its own keys.
+type smallStore struct {
 	callers, size int
-	set, get      float64
+	set, get      goal
 }
 
-var goals = []goal{{64, 200, 1.3, 2}, {64, 20_000, 1.2, 0.6}, {1, 200, 0.8, 2}, {1, 20_000, 0.8, 1.2}}
+var smallStores = []smallStore{
+	{64, 200, goal{1.3}, goal{2}},
+	{64, 20_000, goal{1.2}, goal{1, 2}},
+	{1, 200, goal{0.8}, goal{2}},
+	{1, 20_000, goal{0.8}, goal{1.2}},
+}
 
 // Group returns the benchmarks.
 func Group() report.Group {
 	works := func(env report.Env) (all []report.Work) {
-		for _, g := range goals {
+		for _, s := range smallStores {
 			all = append(all, report.Work{
-				Name:  g.name(),
-				Goals: []string{fmt.Sprintf("sets at %gx etcd's rate", g.set), fmt.Sprintf("gets at %gx", g.get)},
-				Run:   func() ([]report.Row, error) { return g.run(env) },
+				Name:  s.name(),
+				Goals: []string{s.set.describe("sets"), s.get.describe("gets")},
+				Run:   func() ([]report.Row, error) { return s.run(env) },
 			})
 		}
-		return all
+		return append(all, largeWork(env))
 	}
 	return report.Group{Name: "replicated", Works: works, Caveats: caveats}
 }
 
 const caveats = `Caveats:
 
-- All six processes share the machine and its disk, so the rates depend on the cost of an fsync there.
+- All processes share the machine and its disk, so the rates depend on the cost of an fsync there.
 - clusterluck encrypts the traffic between its members, and etcd does not.
 `
 
-func (g goal) name() string {
-	if g.size >= 1000 {
-		return fmt.Sprintf("%d kB, callers %d", g.size/1000, g.callers)
+func (s smallStore) name() string {
+	if s.size >= 1000 {
+		return fmt.Sprintf("%d kB, callers %d", s.size/1000, s.callers)
 	}
-	return fmt.Sprintf("%d B, callers %d", g.size, g.callers)
+	return fmt.Sprintf("%d B, callers %d", s.size, s.callers)
 }
 
 // run measures the sets and then the gets, on new clusters.
-func (g goal) run(env report.Env) (rows []report.Row, err error) {
-	var clusters []*cluster
-	for _, contender := range []string{ours, etcd} {
-		c, err := startCluster(contender)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", contender, err)
-		}
-		defer c.close()
-		clusters = append(clusters, c)
+func (s smallStore) run(env report.Env) (rows []report.Row, err error) {
+	all, err := startClusters()
+	if err != nil {
+		return nil, err
 	}
+	defer all.close()
 
-	l, rounds := load{Callers: g.callers, Size: g.size, Duration: 400 * time.Millisecond}, env.Count
+	l, rounds := load{Op: opMix, Callers: s.callers, Size: s.size, Duration: 400 * time.Millisecond}, env.Count
 	if env.Quick {
 		l.Duration, rounds = 20*time.Millisecond, 1
 	}
 	for _, op := range []struct {
 		name string
-		goal float64
-	}{{"set", g.set}, {"get", g.get}} {
-		l.Op = op.name
-		rates, err := measureRates(clusters, l, rounds)
+		gets float64
+		goal goal
+	}{{"set", 0, s.set}, {"get", 1, s.get}} {
+		l.Gets = op.gets
+		r, err := all.measure(rounds, func(c *cluster, _ int) (sample, error) { return c.runInEach(l) })
 		if err != nil {
 			return rows, err
 		}
-		rows = append(rows, newRow(op.name+", "+g.name(), op.goal, rates[0], rates[1]))
+		rows = append(rows, r.rateRows(op.name+", "+s.name(), op.goal)...)
 	}
 	return rows, nil
 }
 
-// measureRates returns the rates of each cluster, in thousands of requests per second. They take turns.
-func measureRates(clusters []*cluster, l load, rounds int) ([]measure.Series, error) {
-	rates := make([]measure.Series, len(clusters))
-	for round := range rounds {
-		for turn := range clusters {
-			i := (round + turn) % len(clusters)
-			rate, err := clusters[i].rate(l)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", clusters[i].contender, err)
-			}
-			rates[i].Name, rates[i].Samples = clusters[i].contender, append(rates[i].Samples, rate/1000)
-		}
-	}
-	return rates, nil
+// A sample is one measurement of a cluster.
+type sample struct {
+	rate float64 // operations per second
+	ops  int64
 }
 
-func newRow(name string, goal float64, own, other measure.Series) report.Row {
-	row := report.NewRow(name, "k/s")
+// The results of a benchmark hold a series for each contender.
+type results struct {
+	rates   map[string]measure.Series // in thousands of operations per second
+	written map[string]measure.Series // in kB for each operation, by all members
+}
+
+// measure takes a sample of each cluster in each round. The clusters take turns.
+func (all clusters) measure(rounds int, take func(c *cluster, round int) (sample, error)) (results, error) {
+	r := results{make(map[string]measure.Series), make(map[string]measure.Series)}
+	for round := range rounds {
+		for turn := range all {
+			c := all[(round+turn)%len(all)]
+			before := c.usage()
+			s, err := take(c, round)
+			if err != nil {
+				return r, fmt.Errorf("%s: %w", c.contender, err)
+			}
+			written := c.quiet().written - before.written
+
+			add := func(series map[string]measure.Series, value float64) {
+				series[c.contender] = measure.Series{Name: c.contender, Samples: append(series[c.contender].Samples, value)}
+			}
+			add(r.rates, s.rate/1000)
+			add(r.written, written/float64(s.ops)/1000)
+		}
+	}
+	return r, nil
+}
+
+// rateRows returns a row for each storage.
+func (r results) rateRows(name string, g goal) (rows []report.Row) {
+	for i, storage := range storages {
+		row := newRow(name, "k/s", r.rates[storage], r.rates[etcd])
+		if g[i] > 0 {
+			row.Check(report.MinRatio(row.RatioOf, g[i]), row.Ratio)
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// writtenRows returns a row for each storage, if the system counts the bytes. They must not exceed the limits.
+func (r results) writtenRows(name string, limits [2]float64) (rows []report.Row) {
+	if written := r.written[etcd].Median(); math.IsNaN(written) || written == 0 {
+		return nil
+	}
+	for i, storage := range storages {
+		row := newRow(name, "kB", r.written[storage], r.written[etcd])
+		row.Check(report.MaxValue(limits[i], row.Unit), row.Ours)
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func newRow(name, unit string, own, other measure.Series) report.Row {
+	row := report.NewRow(name+", "+own.Name, unit)
 	row.Add("ours", "", own)
 	row.Add("alternative", "", other)
 	row.SetOurs(own)
 	row.Rival, row.RivalValue = other.Name, report.Num(other.Median())
 	row.SetRatio("ours/alternative", own.Ratio(other))
-	row.Check(report.MinRatio(row.RatioOf, goal), row.Ratio)
 	return row
 }
