@@ -31,10 +31,14 @@ type testStorage struct {
 	values map[string][]byte
 }
 
-func (s *testStorage) Scan(from []byte, yield func(key, value []byte) bool) error {
+func (s *testStorage) snapshot() map[string][]byte {
 	s.mu.Lock()
-	values := maps.Clone(s.values)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.values)
+}
+
+func (s *testStorage) Scan(from []byte, yield func(key, value []byte) bool) error {
+	values := s.snapshot()
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if key >= string(from) && !yield([]byte(key), values[key]) {
 			break
@@ -63,22 +67,26 @@ func (s *testStorage) Write(batch map[string][]byte) error {
 type testStore struct {
 	*replicated.Store
 	*testStorage
+	stop func() // ends its server
 }
 
 func startStores(t *testing.T, nodes ...*membership.Cluster) (stores []testStore) {
-	t.Helper()
 	for _, n := range nodes {
-		storage := &testStorage{values: make(map[string][]byte)}
-		store := replicated.New(storage)
-		server := testenv.Must(genserver.Start(n.Kernel(), "kv", store.Init))
-		t.Cleanup(func() {
-			storage.hung.Store(false)
-			storage.holding.Store(false)
-			_ = server.Stop(context.Background())
-		})
-		stores = append(stores, testStore{store, storage})
+		stores = append(stores, startStore(t, n, &testStorage{values: make(map[string][]byte)}))
 	}
 	return stores
+}
+
+func startStore(t *testing.T, n *membership.Cluster, storage *testStorage) testStore {
+	store := replicated.New(storage)
+	server := testenv.Must(genserver.Start(n.Kernel(), "kv", store.Init))
+	stop := func() {
+		storage.hung.Store(false)
+		storage.holding.Store(false)
+		_ = server.Stop(context.Background())
+	}
+	t.Cleanup(stop)
+	return testStore{store, storage, stop}
 }
 
 // storeRing starts a ring whose store has some keys.
@@ -125,7 +133,7 @@ func TestToolsShowTheHandoffOfAStore(t *testing.T) {
 		script(t, a, cli.ExitOK, "check", handoff, "it waits for d")
 		script(t, a, cli.ExitDegraded, "check --restart b", handoff)
 		script(t, a, cli.ExitOK, "owners 0 1 2 3 4 5", "(moving to ")
-		for key, location := range locations(t, a) {
+		for key, location := range locations(t, a, "0", "1", "2", "3", "4", "5") {
 			if slices.Contains(location.Replicas, "d") {
 				t.Errorf("key %s: d is named as a replica before it has the key", key)
 			}
@@ -138,9 +146,9 @@ func TestToolsShowTheHandoffOfAStore(t *testing.T) {
 }
 
 // locations returns the replicas that owners names for some keys.
-func locations(t *testing.T, n *membership.Cluster) map[string]preview.Location {
+func locations(t *testing.T, n *membership.Cluster, keys ...string) map[string]preview.Location {
 	t.Helper()
-	stdout, stderr, _ := command(t, "", append(to(n), strings.Fields("owners -o json 0 1 2 3 4 5")...)...)
+	stdout, stderr, _ := command(t, "", slices.Concat(to(n), []string{"owners", "-o", "json"}, keys)...)
 	var places []struct {
 		Key    string
 		Stores map[string]preview.Location
@@ -158,7 +166,7 @@ func locations(t *testing.T, n *membership.Cluster) map[string]preview.Location 
 func TestOwnersAndPlanUseTheCopiesOfTheStore(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, _ := storeRing(t, 4, "a", "b", "c", "d", "e")
-		for key, got := range locations(t, nodes[0]) {
+		for key, got := range locations(t, nodes[0], "0", "1", "2", "3", "4", "5") {
 			want := testenv.Must(genserver.Call[preview.Location](t.Context(), nodes[0].Kernel(), "kv", preview.OwnersEvent, key))
 			if !slices.Equal(got.Replicas, want.Replicas) || len(got.Replicas) != 4 {
 				t.Errorf("key %s: got %v, want %v", key, got, want)
@@ -246,7 +254,8 @@ func TestStatusListsAHealthyStore(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, stores := storeRing(t, 3, "a", "b", "c", "d")
 		addSiblings(t, stores[0], "cart", "milk", "tea")
-		script(t, nodes[0], cli.ExitOK, "status", "STORE STATE COPIES KEYS BYTES MOST SIBLINGS NODES kv healthy 3 ", "a, b, c, d")
+		elapse(3 * time.Minute) // until each node has scanned its keys
+		script(t, nodes[0], cli.ExitOK, "status", "STORE STATE COPIES KEYS BYTES MOST SIBLINGS NODES kv healthy 3 21 61 2 a, b, c, d")
 		script(t, nodes[0], cli.ExitOK, "events", "a replicated store was created (kv: 3 copies on a, b, c, d)")
 	})
 }

@@ -175,3 +175,36 @@ func TestServeRefusesAStoreThatItCannotKeep(t *testing.T) {
 		wantSays(t, cli.ExitUsage, append([]string{"serve", "--port", "0", "--http", "off"}, args...), want)
 	}
 }
+
+func TestStoreIsReachedThroughAMemberWithoutIt(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 1, "a", "b")
+		front := node(t, "front", nodes[0].Addr())
+		converge(t, append(nodes, front), 3)
+		script(t, front, cli.ExitOK, "store set kv cart milk\nstore get kv cart", "milk")
+
+		store := replicated.NewClient(front, "kv")
+		for i := range 20 {
+			if values, _, err := store.Get(t.Context(), fmt.Sprint(i)); err != nil || len(values) != 1 {
+				t.Errorf("key %d: got %q and %v", i, values, err)
+			}
+		}
+	})
+}
+
+func TestStoreAcceptLossAsksFirst(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 3, "a", "b", "c")
+		a := nodes[0]
+		script(t, a, cli.ExitOK, "store accept-loss kv -o json", `"accepted": false`)
+
+		for _, i := range []int{1, 2} {
+			stores[i].stop()
+			startStores(t, nodes[i])
+		}
+		elapse(5 * time.Second)
+		script(t, a, cli.ExitUsage, "store accept-loss kv", "%", "add --yes")
+		script(t, a, cli.ExitDegraded, "store get kv 1")
+		script(t, a, cli.ExitOK, "store accept-loss kv --yes -o json\nwait --settled\nstore get kv 1", `"accepted": true`)
+	})
+}

@@ -11,8 +11,8 @@ import (
 type StoreStats struct {
 	// Name is the name of the store.
 	Name string `json:"name"`
-	// State is the first of these that applies: "not found", "duplicated", "no quorum", "degraded" if some
-	// replicas do not serve, "settling" during a handoff or after a start, and "healthy".
+	// State is the first of these that applies: "handed off" on a node that has left, "not found", "duplicated",
+	// "no quorum", "degraded" if some replicas do not serve, "settling" during a handoff or after a start, and "healthy".
 	State string `json:"state"`
 	// Copies is the number of replicas of each key, or 0 if the store was not found.
 	Copies int `json:"copies"`
@@ -32,7 +32,7 @@ type StoreStats struct {
 
 // Stores returns the replicated stores that the live page would list for a result of
 // [membership.Operator.Census], sorted by name. It skips members that have an Error.
-func Stores(census []membership.MemberEntities) []StoreStats {
+func Stores(members []membership.Member, census []membership.MemberEntities) []StoreStats {
 	reports := make(map[string][]storeMember)
 	for _, m := range census {
 		for _, stats := range m.Replicated {
@@ -41,14 +41,14 @@ func Stores(census []membership.MemberEntities) []StoreStats {
 			}
 		}
 	}
-	return listStores(reports)
+	return listStores(reports, members)
 }
 
-func listStores(reports map[string][]storeMember) (all []StoreStats) {
+func listStores(reports map[string][]storeMember, ring []membership.Member) (all []StoreStats) {
 	for _, name := range slices.Sorted(maps.Keys(reports)) {
 		s := combineReports(name, reports[name])
 		stats := StoreStats{
-			Name: name, State: s.state(), Copies: s.newest.Copies, Nodes: append([]string{}, s.newest.Nodes...),
+			Name: name, State: s.state(ring), Copies: s.newest.Copies, Nodes: append([]string{}, s.newest.Nodes...),
 			NextCopies: s.newest.NextCopies, NextNodes: s.newest.NextNodes,
 		}
 		stats.addSizes(reports[name])
@@ -75,8 +75,10 @@ func (s *StoreStats) addSizes(reports []storeMember) {
 }
 
 // state returns the value of StoreStats.State.
-func (s storeReport) state() string {
+func (s storeReport) state(ring []membership.Member) string {
 	switch {
+	case s.handedOff(ring):
+		return "handed off"
 	case s.absent():
 		return "not found"
 	case s.duplicated():

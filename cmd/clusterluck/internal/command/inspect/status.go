@@ -129,7 +129,7 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	}
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
-	s.Diagnosis, s.Stores = census.Diagnose(v.Listed), clusterhttp.Stores(census)
+	s.Diagnosis, s.Stores = census.Diagnose(v.Listed), clusterhttp.Stores(v.Listed, census)
 	if s.Pools, err = v.PoolShares(); err != nil {
 		return s, err
 	}
