@@ -173,7 +173,9 @@ func TestFirstNodeKeepsRouting(t *testing.T) {
 				}}.New(t, 0).Add("n1")
 
 				elapse(time.Hour + 5*time.Minute)
-				if err := errors.Join(node.CheckRouting(), node.WaitConverged(t.Context())); err != nil {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if err := errors.Join(node.CheckRouting(), node.WaitConverged(ctx)); err != nil {
 					t.Error(err)
 				}
 			})
