@@ -33,6 +33,13 @@ type instance struct {
 	stop func() error
 }
 
+func (d *deployment) nodeConfig(id, host string) membership.Config {
+	return membership.Config{
+		ID: id, Addr: host + ":7022", Network: d.network.Host(host), Insecure: true, InsecureAnywhere: true, Ring: "test",
+		Layout: membership.Layout{Points: 16}, Logger: slog.New(slog.DiscardHandler),
+	}
+}
+
 // start starts an instance, and waits until it is ready.
 func (d *deployment) start() {
 	d.started++
@@ -45,16 +52,13 @@ func (d *deployment) start() {
 	}
 	i, running := &instance{Store: New(newMemory(nil))}, make(chan *membership.Cluster, 1)
 	config := service.Config{
-		Node: membership.Config{
-			ID: id, Addr: id + ":7022", Network: d.network.Host(id), Insecure: true, InsecureAnywhere: true, Ring: "test",
-			Layout: membership.Layout{Points: 16}, Logger: slog.New(slog.DiscardHandler),
-			Interceptors: []transport.Interceptor{{Outgoing: slowPulls}},
-		},
+		Node:    d.nodeConfig(id, id),
 		Servers: map[string]func(context.Context, *genserver.Server) error{serverName: i.Init},
 		OnReady: func(node *membership.Cluster) { running <- node },
 		HTTP:    "off",
 		Leave:   true,
 	}
+	config.Node.Interceptors = []transport.Interceptor{{Outgoing: slowPulls}}
 	for _, other := range d.instances {
 		config.Node.Join = append(config.Node.Join, other.node.Addr())
 	}

@@ -1,0 +1,192 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// A workload is requests of one kind through n1, on storages or links that take a limited number of bytes.
+type workload struct {
+	gets     bool
+	size     int           // of a value
+	rate     int           // bytes in a second
+	deadline time.Duration // of a request
+}
+
+func (w workload) String() string {
+	return fmt.Sprintf("gets=%v,size=%d,rate=%d,deadline=%v", w.gets, w.size, w.rate, w.deadline)
+}
+
+// start prepares the cluster, and returns a function that makes one request.
+func (w workload) start(c *cluster) (request func() error) {
+	value := make([]byte, w.size)
+	var keys []string
+	for i := 0; len(keys) < 20; i++ {
+		if key := fmt.Sprint("k", i); !w.gets || !slices.Contains(c.Node("n1").Owners(key, defaultCopies), "n1") {
+			keys = append(keys, key)
+			c.ok(c.store("n1").Set(c.Context(), key, value))
+		}
+	}
+	if w.gets {
+		c.Network().Set(transporttest.Any, "n1", transporttest.Faults{Rate: w.rate})
+	} else {
+		for _, storage := range c.storages {
+			storage.inject(storageFaults{rate: w.rate})
+		}
+	}
+
+	var count atomic.Int64
+	return func() (err error) {
+		ctx, cancel := context.WithTimeout(c.Context(), w.deadline)
+		defer cancel()
+		if n := count.Add(1); w.gets {
+			_, _, err = c.store("n1").Get(ctx, keys[n%20])
+		} else {
+			err = c.store("n1").Set(ctx, fmt.Sprint("new", n), value)
+		}
+		return err
+	}
+}
+
+// closedLoop returns the rate at which the requests of some callers succeed, and the number that fail.
+func closedLoop(callers int, d time.Duration, request func() error) (rate float64, failed int64) {
+	var succeeded, failures atomic.Int64
+	var loops sync.WaitGroup
+	start := time.Now()
+	for range callers {
+		loops.Go(func() {
+			for time.Since(start) < d {
+				if request() == nil {
+					succeeded.Add(1)
+				} else {
+					failures.Add(1)
+					elapse(10 * time.Millisecond)
+				}
+			}
+		})
+	}
+	loops.Wait()
+	return float64(succeeded.Load()) / time.Since(start).Seconds(), failures.Load()
+}
+
+// An outcome counts the requests of an open loop.
+type outcome struct{ succeeded, refused, refusedLate atomic.Int64 }
+
+// openLoop starts requests at a fixed rate for the time d, and counts those that end after its first half.
+func openLoop(rate float64, d time.Duration, request func() error, running *sync.WaitGroup) *outcome {
+	o, start := new(outcome), time.Now()
+	for ; time.Since(start) < d; elapse(time.Duration(float64(time.Second) / rate)) {
+		running.Go(func() {
+			began := time.Now()
+			switch err := request(); {
+			case time.Since(start) < d/2 || time.Since(start) > d:
+			case err == nil:
+				o.succeeded.Add(1)
+			case errors.Is(err, ErrOverloaded) && errors.Is(err, ErrUnavailable) && time.Since(began) < 50*time.Millisecond:
+				o.refused.Add(1)
+			case errors.Is(err, ErrOverloaded):
+				o.refusedLate.Add(1)
+			}
+		})
+	}
+	return o
+}
+
+func TestGoodputUnderOverload(t *testing.T) {
+	const short, d = 300 * time.Millisecond, 24 * time.Second
+	workloads := []workload{
+		{size: 20 << 10, rate: 1 << 20, deadline: short},
+		{size: 200, rate: 16 << 10, deadline: time.Minute},
+		{gets: true, size: 20 << 10, rate: 256 << 10, deadline: time.Minute},
+		{size: 20 << 10, rate: 1 << 20, deadline: time.Minute},
+		{size: 200, rate: 16 << 10, deadline: short},
+		{size: 512 << 10, rate: 4 << 20, deadline: time.Minute},
+		{gets: true, size: 20 << 10, rate: 1 << 20, deadline: short},
+		{gets: true, size: 200, rate: 16 << 10, deadline: time.Minute},
+		{gets: true, size: 200, rate: 16 << 10, deadline: short},
+	}
+	for _, w := range workloads[:testenv.Size(3, len(workloads), len(workloads))] {
+		for _, factor := range testenv.Size([]float64{10}, []float64{2, 10}, []float64{2, 10}) {
+			t.Run(fmt.Sprintf("%v,factor=%g", w, factor), func(t *testing.T) {
+				nodes := 3
+				if w.gets {
+					nodes = 4 // so that n1 reads over its links
+				}
+				scenarioWith(t, options{nodes: nodes, pace: defaultPace}, func(c *cluster) {
+					request := w.start(c)
+					capacity, _ := closedLoop(6, d/2, request)
+
+					var running sync.WaitGroup
+					defer running.Wait()
+					o := openLoop(factor*capacity, d, request, &running)
+					goodput := float64(o.succeeded.Load()) / (d / 2).Seconds()
+					t.Logf("capacity %.0f, goodput %.0f, refused %d at once and %d later", capacity, goodput, o.refused.Load(), o.refusedLate.Load())
+					if goodput < 0.9*capacity || o.refused.Load() < 10*o.refusedLate.Load() {
+						t.Error("the goodput is too low, or too many refusals are late")
+					}
+
+					elapse(time.Second)
+					start := time.Now()
+					if err := request(); err != nil || time.Since(start) > time.Second {
+						t.Errorf("a second after the load, a request returned %v after %v", err, time.Since(start))
+					}
+				})
+			})
+		}
+	}
+}
+
+// A long round trip, or a slow commit, is no overload, however many callers wait for it.
+func TestNothingIsRefusedBelowTheCapacity(t *testing.T) {
+	callers := testenv.Size(1000, 4000, 4000)
+	for name, delay := range map[string]func(*cluster){
+		"distant members": func(c *cluster) {
+			c.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 30 * time.Millisecond, DelayMax: 30 * time.Millisecond})
+		},
+		"slow commits": func(c *cluster) {
+			for _, storage := range c.storages {
+				storage.inject(storageFaults{writeDelay: 100 * time.Millisecond})
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenarioWith(t, options{nodes: 3, pace: defaultPace}, func(c *cluster) {
+				delay(c)
+				var count atomic.Int64
+				rate, failed := closedLoop(callers, time.Second, func() error { return c.store("n1").Set(c.Context(), fmt.Sprint(count.Add(1)%5000), nil) })
+				if t.Logf("%.0f sets a second", rate); failed > 0 {
+					t.Errorf("%d requests have failed", failed)
+				}
+			})
+		})
+	}
+}
+
+func TestRequestsOfANodeAreBounded(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.block(eventRead)
+		value, load := make([]byte, MaxSize), &c.store("n1").member.Load().load
+		var running sync.WaitGroup
+		for i := range maxJobBytes / MaxSize {
+			running.Go(func() { _ = c.store("n1").Set(c.Context(), fmt.Sprint(i), value) })
+		}
+		elapse(time.Second)
+		if err := c.store("n1").Set(c.Context(), "k", value); !errors.Is(err, ErrOverloaded) {
+			c.Errorf("got %v, want ErrOverloaded", err)
+		}
+
+		running.Wait()
+		if load.jobs.Load() != 0 || load.bytes.Load() != 0 {
+			c.Errorf("%d requests with %d bytes remain", load.jobs.Load(), load.bytes.Load())
+		}
+	})
+}
