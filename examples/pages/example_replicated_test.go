@@ -99,7 +99,7 @@ func TestReadmeReplicatedData(t *testing.T) {
 		if err := store.Set(ctx, "cart", []byte("milk")); err != nil { // two of three replicas have it on disk
 			log.Fatal(err)
 		}
-		values, version, err := store.Get(ctx, "cart") // on any member; concurrent writes leave several values
+		values, version, err := store.Get(ctx, "cart") // on any member or client; concurrent writes leave several values
 		if err != nil || len(values) != 1 || version == "" {
 			t.Fatalf("got %q, %v", values, err)
 		}

@@ -52,7 +52,7 @@ var checks = []check{
 		command: long + "-run TestSchedulesOfOverloads ./membership/internal/scenario -first-schedule 1799840000 -schedules 100",
 		shown:   "{overloads} schedules"},
 	{name: "replicated-store",
-		what:    "The replicated store loses no acknowledged write, and returns no stale or deleted value, through overlapping changes of the ring, erased and restored disks, kills and partitions",
+		what:    "The replicated store loses no acknowledged write, and returns no stale, deleted or expired value, through overlapping changes of the ring, kills, partitions, bursts of load, skewed clocks, and erased, restored, damaged, full and slow disks",
 		command: long + "-run 'TestLedger$' ./membership/replicated -first-schedule 1799700000 -schedules 200",
 		shown:   "{schedules} schedules, {puts} acknowledged puts"},
 	{name: "churn",

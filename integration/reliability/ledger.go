@@ -68,7 +68,7 @@ const intro = `# Reliability
 
 This page records the latest run of each check, with its date. A row says nothing about later changes to the code;
 [the ledger](integration/reliability/ledger.json) has the commit of each run, and all its counts.
-A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation, and the check repeat counts the passes that failed. The others only tell whether there was one.
+A single violation fails a row, which then says **FAILED**. The simulator counts the clusters with a violation, and the check repeat counts the passes that failed. The other checks report only 0 or 1.
 A passing range of seeds does not show that every range passes; see [the known limits](#known-limits).
 
 | check | claim | tested with | violations | date |
@@ -81,7 +81,7 @@ const limits = `
 A new range of seeds can fail for these reasons, even where its row shows no violation:
 
 - **An operator's change to the ring can fail, be lost or be undone** during [a fork](docs/how-to/evict-members.md#if-both-sides-evict).
-  About one seed of membership-forks in 9,000 meets this limit, so about one range of 3,000 in four fails.
+  About one seed of membership-forks in 9,000 meets this limit, so about a quarter of all runs, of 3,000 seeds each, fail.
 - **A node that changes sides in a fork can remain a cluster of its own.** About one seed of the simulator in 80,000 meets this limit, in its family ` + "`seeds`" + `.
 - **A node that has left can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)**, after a long partition.
   About one seed of the simulator in 190,000 meets this limit, in the check membership-database.

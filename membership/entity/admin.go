@@ -36,7 +36,7 @@ type Admin struct {
 	Kernel genserver.Kernel
 
 	// Node is the ID of the member that forwards the requests to the hosts. It must have started
-	// a host of any kind, and report Drains in its membership.State.
+	// a host of any kind.
 	Node string
 }
 
