@@ -181,7 +181,11 @@ func TestClientWritesPassOverAMemberThatCannotBeDialed(t *testing.T) {
 	scenarioWith(t, options{nodes: 3, configure: func(c *membership.Config) { c.NoRelay = true }}, func(c *cluster) {
 		c.Network().Host("front")
 		c.Network().Cut("front", c.ownerOf("k"))
-		c.ok(c.addClient("front").Set(c.Context(), "k", []byte("milk")))
+		s := c.addClient("front")
+		c.WaitAgree()
+		ctx, cancel := context.WithTimeout(c.Context(), 2*failoverDelay)
+		defer cancel()
+		c.ok(s.Set(ctx, "k", []byte("milk")))
 		c.wantValues(c.store("n1"), "k", "milk")
 	})
 }
@@ -251,7 +255,8 @@ func TestClientFindsTheMembersThatRunTheStore(t *testing.T) {
 // More requests than the server has slots must not starve the messages between its replicas.
 func TestClientBurstLeavesRoomForTheReplicas(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
-		s := NewAdmin(membership.Operator{Kernel: c.Node("n2").Kernel(), Node: "n1"}, serverName)
+		s := c.addClient("front")
+		c.WaitAgree()
 		c.intercept(func(_ string, r transport.RequestInfo) error {
 			if r.Event == eventRead {
 				elapse(10 * time.Millisecond)
@@ -260,7 +265,7 @@ func TestClientBurstLeavesRoomForTheReplicas(t *testing.T) {
 		})
 		start := time.Now()
 		var reads sync.WaitGroup
-		for i := range 2 * maxRequests {
+		for i := range 4 * maxRequests {
 			reads.Go(func() {
 				if _, _, err := s.Get(c.Context(), fmt.Sprint(i)); err != nil && !errors.Is(err, ErrOverloaded) {
 					c.Error(err)
@@ -268,7 +273,7 @@ func TestClientBurstLeavesRoomForTheReplicas(t *testing.T) {
 			})
 		}
 		reads.Wait()
-		if _, _, err := NewClient(c.Node("n2"), serverName).Get(c.Context(), "k"); err != nil || time.Since(start) > time.Second {
+		if _, _, err := s.Get(c.Context(), "k"); err != nil || time.Since(start) > time.Second {
 			c.Errorf("got %v after %v", err, time.Since(start))
 		}
 	})
