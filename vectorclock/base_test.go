@@ -3,6 +3,7 @@ package vectorclock_test
 import (
 	"encoding/binary"
 	"errors"
+	"reflect"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/vectorclock"
@@ -132,6 +133,17 @@ func TestDeltasAreCanonical(t *testing.T) {
 	}
 	if got, err := abc(t, 3, 0, 1).AppendDelta([]byte("kept"), base); !errors.Is(err, vectorclock.ErrBase) || string(got) != "kept" {
 		t.Errorf("a delta to a clock that lost an actor: %q, %v, want %v", got, err, vectorclock.ErrBase)
+	}
+}
+
+// A program may compare these types with ==, or a struct that contains one.
+func TestComparableTypes(t *testing.T) {
+	for _, v := range []any{
+		vectorclock.Decoder{}, vectorclock.Dot{}, vectorclock.Entry{}, vectorclock.Policy{}, vectorclock.Removed{},
+	} {
+		if !reflect.TypeOf(v).Comparable() {
+			t.Errorf("%T is not comparable", v)
+		}
 	}
 }
 
