@@ -42,6 +42,8 @@ type observer struct {
 	probes   *clusterhttp.Handler
 	worker   *genserver.Server
 
+	seedGraceEnd time.Time // until then, a sole seed may wait for its members; zero for other nodes
+
 	peers      map[string]membership.Member // kept from Events
 	story      map[string][]membership.EventKind
 	members    []membership.Member // kept with Updated

@@ -43,7 +43,7 @@ func (a *audience) startWorker(c *membership.Cluster) (*genserver.Server, error)
 		})
 		genserver.Handle(s, "forward", func(_ context.Context, _ genserver.From, takes time.Duration) (struct{}, error) {
 			elapse(takes)
-			return struct{}{}, awaitRouting(c) // a request of its own would need that
+			return struct{}{}, awaitRouting(c, o.seedGraceEnd) // a request of its own would need that
 		})
 		return s.SetMailbox(genserver.Mailbox{Len: 4})
 	})
@@ -55,8 +55,10 @@ func (a *audience) startWorker(c *membership.Cluster) (*genserver.Server, error)
 }
 
 // awaitRouting is CheckRouting, but allows a new member a second to finish joining, for which its requests would wait.
-func awaitRouting(c *membership.Cluster) error {
-	for limit := time.Now().Add(time.Second); errors.Is(c.CheckRouting(), membership.ErrTooFewMembers) && time.Now().Before(limit); {
+// For a sole seed, that second begins at graceEnd.
+func awaitRouting(c *membership.Cluster, graceEnd time.Time) error {
+	limit := time.Now().Add(max(time.Until(graceEnd), 0) + time.Second)
+	for errors.Is(c.CheckRouting(), membership.ErrTooFewMembers) && time.Now().Before(limit) {
 		elapse(time.Millisecond)
 	}
 	return c.CheckRouting()

@@ -119,6 +119,9 @@ func (s *schedule) configure(c *membership.Config) {
 	}
 	s.deployment.configure(c)
 	s.audience.configure(c)
+	if s.seeding == soleSeed && s.deployment.slotOf(c.ID) == 0 {
+		s.starting.seedGraceEnd = time.Now().Add(5 * time.Second)
+	}
 }
 
 // start starts the program on a member.
