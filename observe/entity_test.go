@@ -150,7 +150,8 @@ func TestRemovedHostReportsItsDiscardedStates(t *testing.T) {
 	withCluster(t, func(t *testing.T, n1, n2 *membership.Cluster) {
 		hostCarts(t, n2)
 		addToCarts(t, entity.NewClient(t.Context(), n1, "cart"), 1)
-		if _, err := n2.Leave(t.Context()); err != nil {
+		operator := membership.Operator{Kernel: n2.Kernel(), Node: n2.ID(), Discard: true} // no other host can take them
+		if _, err := operator.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

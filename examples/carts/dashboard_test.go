@@ -9,9 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
 	"github.com/clusterluck/clusterluck/observe"
 )
 
@@ -48,12 +50,26 @@ func dashboardQueries(t *testing.T) (queries []query) {
 	return queries
 }
 
-// dashboard returns the dashboard's queries, and the metrics of a service that has had a request and
-// of a pool.
+// dashboard returns the dashboard's queries, and the metrics of a service that has had a request, of
+// a pool and of a replicated store.
 func dashboard(t *testing.T) (queries []query, metrics string) {
 	p := start(t, "a", "cookie-of-the-dashboard-test")
 	p.expect(t, "POST /carts/ada/tea", "200 1")
-	return dashboardQueries(t), p.request(t, "GET /cluster/metrics") + poolMetrics(t)
+	return dashboardQueries(t), p.request(t, "GET /cluster/metrics") + poolMetrics(t) + storeMetrics(t)
+}
+
+// storeMetrics returns the series that a member exports for its replicated store. The service has none.
+func storeMetrics(t *testing.T) (series string) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 1)
+		if err := c.Store("n1").Set(t.Context(), "k", nil); err != nil {
+			t.Fatal(err)
+		}
+		w := httptest.NewRecorder()
+		observe.Handler(c.Node("n1"), nil).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		series = strings.Join(regexp.MustCompile(`(?m)^.*store="kv".*\n`).FindAllString(w.Body.String(), -1), "")
+	})
+	return series
 }
 
 // poolMetrics returns the series that a member exports for its pool. The service has none.

@@ -184,20 +184,21 @@ func (d *disk) nextNumber(c *commit) uint64 {
 	return d.commits.Load() + 1
 }
 
-// undo makes c restore what the storage shows of a failed commit. It omits the records that need no change, so
-// that it can succeed on a full disk.
+// undo adds to c the edits that take back a failed commit. The storage may show that commit although it is not
+// durable, and reads hide it only while it is pending.
 func (d *disk) undo(failed, c *commit) error {
 	for stored, e := range failed.edits {
 		shown, err := d.rawValue(stored)
 		if err != nil {
-			return d.noteUnreadable(err)
+			return d.markUnreadable(err)
 		}
 		if bytes.Equal(shown, withChecksum([]byte(stored), slices.Clip(e.before))) {
-			continue
+			continue // the failed edit has had no effect, and a needless write could fail on a full disk
 		}
-		d.undos.Add(1)
-		if _, edited := c.edits[stored]; !edited {
-			c.edits[stored] = edit{e.before, e.before}
+
+		d.undos.Add(1) // a read in progress may have seen the failed edit, and must fail; see [disk.read]
+		if _, overwritten := c.edits[stored]; !overwritten {
+			c.edits[stored] = edit{before: e.before, after: e.before} // writes the durable record again
 		}
 	}
 	d.includeOwnKeys(c)

@@ -36,15 +36,15 @@ func (d *disk) reportDamage(cause error) {
 	d.lastDamage.set(fmt.Errorf("%s was found damaged: %w", d.name(), cause))
 }
 
-// noteDamage makes the disk stale, and returns the error for the request that has found the damage.
-func (d *disk) noteDamage(cause error) error {
+// markDamaged makes the disk stale, and returns the error for the request that has found the damage.
+func (d *disk) markDamaged(cause error) error {
 	d.reportDamage(cause)
 	d.changeHealth(func(h health) health { return health{damaged: max(h.damaged, 1)} })
 	return errDamaged
 }
 
-// noteUnreadable stops the disk's service after a failed scan, and returns the error for the request.
-func (d *disk) noteUnreadable(cause error) error {
+// markUnreadable stops the disk's service after a failed scan, and returns the error for the request.
+func (d *disk) markUnreadable(cause error) error {
 	err := fmt.Errorf("the storage cannot be read: %w", cause)
 	d.changeHealth(func(h health) health { return health{unreadable: err, damaged: h.damaged} })
 	return err
@@ -186,7 +186,7 @@ func (d *disk) repairOwnKeys() error {
 	for _, key := range ownKeys {
 		value, err := d.rawValue(key)
 		if err != nil {
-			return d.noteUnreadable(err)
+			return d.markUnreadable(err)
 		}
 		if _, _, ok := verifyChecksum([]byte(key), value); !ok {
 			d.reportDamage(fmt.Errorf("its entry %q has a wrong checksum", key))

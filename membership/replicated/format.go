@@ -123,16 +123,17 @@ func (d *disk) firstState() (state, error) {
 	return state{Node: d.node, Disk: newID(), Unfilled: true}, err
 }
 
-// loadFormat2 decodes the values of ownKeys, of which the state is intact.
+// loadFormat2 decodes the values of ownKeys. The caller has verified the checksum of the state.
 func (d *disk) loadFormat2(values map[string][]byte) (s state, err error) {
 	if data, _, ok := verifyChecksum([]byte(commitKey), values[commitKey]); ok && len(data) == 16 {
 		d.commits.Store(binary.BigEndian.Uint64(data))
 		d.digest = binary.BigEndian.Uint64(data[8:])
 	} else {
-		d.noteDamage(errors.New("its commit number is damaged"))
+		// Without the digest, nothing shows that the records are complete, so the disk must be refilled.
+		d.markDamaged(errors.New("its commit number is damaged"))
 	}
 
-	// The marks concern other disks, and the polls bring them back.
+	// The marks concern other disks, and the polls bring them back, so this disk can still serve.
 	if data, _, ok := verifyChecksum([]byte(marksKey), values[marksKey]); !ok || d.marks.load(data) != nil {
 		d.reportDamage(errors.New("its marks are damaged"))
 	}
