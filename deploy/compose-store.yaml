@@ -18,6 +18,7 @@ x-node: &node
     CLUSTERLUCK_STORE: kv
     CLUSTERLUCK_MEET: a:7022,b:7022,c:7022
     CLUSTERLUCK_HTTP_TOKEN_FILE: /run/secrets/token
+    TMPDIR: /data # store import keeps a pipe there while it checks it
   healthcheck:
     test: [CMD, clusterluck, ping]
     interval: 5s

@@ -105,6 +105,18 @@ func TestStoreManifestsRunValidCommands(t *testing.T) {
 	}
 }
 
+// An image without a shell can take a backup only through a pipe, which store import keeps in a temporary file.
+func TestStoreManifestsCanImportAPipe(t *testing.T) {
+	for file, pattern := range map[string]string{
+		"kubernetes-store.yaml": `(?s)\{name: tmp, mountPath: /tmp\}.*- name: tmp\n\s+emptyDir: `,
+		"compose-store.yaml":    `\n    TMPDIR: /data\b`,
+	} {
+		if !regexp.MustCompile(pattern).MatchString(deployed(t, file)) {
+			t.Errorf("%s has a read-only root, and no writable directory for temporary files", file)
+		}
+	}
+}
+
 // A rebuild after an edit must neither download nor compile the dependencies again.
 func TestImageBuildsKeepTheCachesOfGo(t *testing.T) {
 	builds := 0
