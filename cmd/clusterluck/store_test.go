@@ -105,7 +105,7 @@ func TestStoreRefusesAnObserver(t *testing.T) {
 			"import kv internal/command/store/testdata/export-v1.ndjson",
 		} {
 			stdout, stderr, code := command(t, "", slices.Concat(observer, []string{"store"}, strings.Fields(line))...)
-			if code != cli.ExitRefused || stdout != "" {
+			if code != cli.ExitRefused || stdout != "" || strings.Contains(stderr, "may have only some") {
 				t.Errorf("%s exits %d:\n%s%s", line, code, stdout, stderr)
 			}
 		}
@@ -160,6 +160,11 @@ func TestStoreExportRestoresOntoAnotherCluster(t *testing.T) {
 			if !strings.Contains(stderr, want) {
 				t.Errorf("got %q, want %q", stderr, want)
 			}
+		}
+
+		// The import has written nothing, so deleting or overwriting the key would lose its current values.
+		if !strings.Contains(stderr, "delete the key only if") || strings.Contains(stderr, "--overwrite") {
+			t.Errorf("the advice can lose data: %s", stderr)
 		}
 	})
 }

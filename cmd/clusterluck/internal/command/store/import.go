@@ -20,6 +20,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership/replicated"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 const (
@@ -152,13 +153,17 @@ func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
 }
 
 // noteUnfinished names a key whose siblings may have been written in part, because a second import would keep it so.
+// The key may also be untouched, and hold values that are newer than the export.
 func (im *importer) noteUnfinished(k exportedKey, err error) {
-	if len(k.Values) > 1 && !errors.Is(err, replicated.ErrOverloaded) && !errors.Is(err, context.Canceled) {
-		im.noting.Lock()
-		defer im.noting.Unlock()
-		im.env.Note("line %d: key %s may have only some of its %d values: delete it before the next import, or use --overwrite",
-			k.line, textfile.Excerpt(k.Key), len(k.Values))
+	refused := errors.Is(err, replicated.ErrOverloaded) || transport.NotDelivered(err)
+	if len(k.Values) == 1 || refused || errors.Is(err, context.Canceled) {
+		return
 	}
+	im.noting.Lock()
+	defer im.noting.Unlock()
+	im.env.Note("line %d: key %s may have only some of its %d values, and the next import would not add the rest: "+
+		"first run store get -o json, and delete the key only if it has some of that line's values and no others",
+		k.line, textfile.Excerpt(k.Key), len(k.Values))
 }
 
 func (im *importer) counts() importCounts {
