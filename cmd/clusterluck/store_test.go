@@ -213,3 +213,15 @@ func TestStoreAcceptLossAsksFirst(t *testing.T) {
 		script(t, a, cli.ExitOK, "store accept-loss kv --yes -o json\nwait --settled\nstore get kv 1", `"accepted": true`)
 	})
 }
+
+func TestStoreAcceptLossReportsItsSuccess(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 3, "a", "b", "c")
+		for _, i := range []int{1, 2} {
+			stores[i].stop()
+			startStores(t, nodes[i])
+		}
+		elapse(5 * time.Second)
+		script(t, nodes[0], cli.ExitOK, "store accept-loss kv --yes", "accepted the loss in store kv: 100%")
+	})
+}

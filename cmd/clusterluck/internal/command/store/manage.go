@@ -188,7 +188,11 @@ It changes nothing if every key has a quorum.`,
 					return err
 				}
 				return format.Answer(e.Stdout, result, func(w io.Writer) error {
-					_, err := fmt.Fprintln(w, cli.Message(result.Text))
+					text := cli.Message(result.Text)
+					if result.Accepted {
+						text = "accepted the loss in store " + cli.Line(t.name) + ": " + text
+					}
+					_, err := fmt.Fprintln(w, text)
 					return err
 				})
 			})
