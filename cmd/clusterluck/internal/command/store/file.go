@@ -210,5 +210,10 @@ func (l keyLine) entry() (replicated.Entry, error) {
 		}
 		entry.Values = append(entry.Values, v)
 	}
-	return entry, entry.Check()
+
+	err := entry.Check()
+	if err != nil && len(entry.Values) > 1 && len(entry.Key) <= replicated.MaxKeyLen {
+		err = fmt.Errorf("%w; racing writes can cause that, so merge or remove some of the values on this line", err)
+	}
+	return entry, err
 }

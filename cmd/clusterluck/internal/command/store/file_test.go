@@ -99,6 +99,8 @@ func TestFaultsNameTheirLine(t *testing.T) {
 		{value(`"value":"","dedline":"2030-01-02T03:04:05Z"`), `line 2: invalid JSON: unknown field "dedline"`},
 		{value(`"value":"","deadline":"2030-01-02 03:04"`), `line 2: key "k": got the deadline "2030-01-02 03:04"`},
 		{value(fmt.Sprintf(`"value":%q},{"value":%[1]q`, big)), `line 2: key "k": limit exceeded: the values have`},
+		{value(fmt.Sprintf(`"value":%q},{"value":%[1]q`, big)), "merge or remove some of the values on this line"},
+		{value(strings.Repeat(`"value":""},{`, replicated.MaxSiblings) + `"value":""`), "merge or remove some of the values on this line"},
 		{value(`"value":"` + strings.Repeat("x", maxLine) + `"`), "line 2: the line exceeds 8 MiB"},
 	} {
 		_, err := entriesOf(tt.text)
