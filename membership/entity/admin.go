@@ -2,10 +2,10 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -241,17 +241,26 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 // Paused reports whether a kind is paused. It makes the hosts read that from their store, so unlike Stats.Paused
 // it sees a recent [StoreAdmin.Pause]. The error wraps [ErrIncomplete] if no host could.
 func (a Admin) Paused(ctx context.Context, kind string) (bool, error) {
-	if _, err := a.do(ctx, admin.ReloadPauseEvent, admin.Request{Kind: kind}); err != nil {
-		return false, err
+	r, reloadErr := a.do(ctx, admin.ReloadPauseEvent, admin.Request{Kind: kind})
+	if reloadErr != nil && (r.AllFailed || !errors.Is(reloadErr, ErrIncomplete)) {
+		return false, reloadErr
 	}
 	census, err := membership.Operator{Kernel: a.Kernel, Node: a.Node}.Census(ctx)
 	if err != nil {
 		return false, fmt.Errorf("entity: %w", err)
 	}
+
+	hosted := false
 	for _, member := range census {
-		if slices.ContainsFunc(member.Kinds, func(k Stats) bool { return k.Kind == kind && k.Paused }) {
-			return true, nil
+		for _, k := range member.Kinds {
+			if k.Kind == kind && k.Paused {
+				return true, nil
+			}
+			hosted = hosted || k.Kind == kind
 		}
+	}
+	if !hosted {
+		return false, reloadErr
 	}
 	return false, nil
 }

@@ -245,3 +245,44 @@ func TestExportInMemoryFailsForAMessageThatWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestPausedNeedsOneHostThatReadsTheStore(t *testing.T) {
+	withBank(t, 3, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.pause()
+		b.Kill("n3")
+		elapse(10 * time.Second)
+		if paused, err := b.admin().Paused(t.Context(), "account"); !paused || err != nil {
+			t.Errorf("with a host down: Paused = %t, %v, want true", paused, err)
+		}
+
+		b.store.before(opFetch, func(context.Context, storeOp) error { return errCut })
+		if _, err := b.admin().Paused(t.Context(), "account"); !errors.Is(err, entity.ErrIncomplete) {
+			t.Errorf("with the store down: got the error %v, want ErrIncomplete", err)
+		}
+	})
+}
+
+// The previous release replies with nothing but ErrIncomplete if a host is down, even if the others have answered.
+func TestPausedToleratesAnIncompleteReply(t *testing.T) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.pause()
+		old := b.Add("old")
+		b.succeed(old.Meet(t.Context(), b.Node("n1").Addr()))
+		gateway, err := genserver.Start(old.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, admin.ReloadPauseEvent, func(context.Context, genserver.From, admin.Request) (admin.Reply, error) {
+				return admin.Reply{Outcome: protocol.OutcomeOf(protocol.ErrIncomplete)}, nil
+			})
+			return nil
+		})
+		b.succeed(err)
+		defer gateway.Kill()
+		elapse(5 * time.Second)
+
+		if paused, err := b.operator("old").Paused(t.Context(), "account"); !paused || err != nil {
+			t.Errorf("Paused = %t, %v, want true", paused, err)
+		}
+		if _, err := b.operator("old").Paused(t.Context(), "unhosted"); !errors.Is(err, entity.ErrIncomplete) {
+			t.Errorf("without a live host: got the error %v, want ErrIncomplete", err)
+		}
+	})
+}

@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// ReloadPauseEvent makes the hosts of a kind read its pause from their store. Reply.Found reports that one has.
+// ReloadPauseEvent makes the hosts of a kind read its pause from their store.
 const ReloadPauseEvent = "reload-pause"
 
 // toAllTimed forwards a request to every member, with the time that orders it among others.
@@ -37,7 +37,7 @@ func (h *Host) handleReloadPause(ctx context.Context, _ Request) (Reply, error) 
 			return Reply{}, err
 		}
 	}
-	return Reply{Found: true}, nil
+	return Reply{}, nil
 }
 
 func (h *Host) setPaused(ctx context.Context, paused bool, at int64) error {
