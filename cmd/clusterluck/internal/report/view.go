@@ -74,8 +74,12 @@ func Behind(ctx context.Context, o membership.Operator, members []membership.Mem
 	return ids, nil
 }
 
-// Shares returns the fraction of all keys that each member owns.
+// Shares returns the fraction of all keys that each member owns. A node that has not joined its cluster
+// has a ring, but places no key on it.
 func (v View) Shares() map[string]float64 {
+	if v.NotJoined {
+		return nil
+	}
 	shares := make(map[string]float64, len(v.Listed))
 	for _, s := range v.Snapshot.Ownership() {
 		shares[s.ID] = s.Fraction
