@@ -33,8 +33,8 @@ type Schema struct {
 	Documents bool   `cbor:"3,keyasint,omitempty"`
 	Alarms    int    `cbor:"4,keyasint,omitempty"` // their number
 
-	// CountsAlarms reports that Alarms is valid. The previous version requires it, and the tokens of
-	// store format 1 lack both.
+	// CountsAlarms reports that Alarms is valid. Every host sets it, and the previous release compares
+	// Alarms only then. The tokens of store format 1 lack both.
 	CountsAlarms bool `cbor:"5,keyasint,omitempty"`
 }
 
@@ -90,13 +90,10 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 			return Schema{}, again, err
 		}
 		// The earlier program could write the old form behind the rewrite.
-		if source != "" && !r.Schema.Matches(shared) {
+		if source != "" && r.Schema != shared {
 			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", source, id, ErrSchema)
 		}
-		if !shared.CountsAlarms {
-			shared = r.Schema
-			source = id
-		}
+		shared, source = r.Schema, id
 	}
 	return shared, false, nil
 }

@@ -6,7 +6,7 @@ func TestSchemaMatches(t *testing.T) {
 	current := Schema{State: 1, Alarms: 2, CountsAlarms: true}
 	for other, want := range map[Schema]bool{
 		current:                        true,
-		{State: 1}:                     true, // from commit 1885cef
+		{State: 1}:                     true, // in a token of commit 1885cef
 		{State: 2}:                     false,
 		{State: 1, Documents: true}:    false,
 		{State: 1, CountsAlarms: true}: false,
