@@ -115,7 +115,7 @@ func (f *Facts) refutesAdoption(in Invitation) bool {
 }
 
 // incomplete reports whether an invitation lacks an entry that decides whether its epoch was adopted.
-// Earlier releases spread a ring ID ahead of its entry.
+// The sender names a ring ID without its entry while it is saving that entry.
 func (f *Facts) incomplete(in Invitation) bool {
 	if in.Epoch.Number() <= f.Ring.Epoch || f.refutesAdoption(in) {
 		return false

@@ -110,7 +110,7 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 
 // JustLeft reports whether an entry holds nothing but a leave that is younger than limit. If that is
 // within the retention time, the missed collections have not outdated it, whatever its author's home.
-// Unlike the horizon, this needs nothing of the sender, which may be of an earlier release.
+// Unlike the horizon, this does not depend on the sender's epoch, whose horizon may be unknown.
 func JustLeft(e *placement.Entry, now time.Time, limit time.Duration) bool {
 	_, op := e.Winner(placement.Latest)
 	age := now.Sub(placement.Time(e.Latest()))

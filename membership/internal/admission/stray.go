@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// FromReject returns the part of a Reject that the rules for strays read. An older release sends no entries.
+// FromReject returns the part of a Reject that the rules for strays read. Its entries may be absent.
 func (f *Facts) FromReject(from string, m *message.Reject) Invitation {
 	return Invitation{From: from, Ring: f.Peer(from).Ring, Self: EntryFor(from, m.Self), Peer: EntryFor(f.ID, m.Peer)}
 }

@@ -85,7 +85,7 @@ func TestMergeOutlivesItsAdopter(t *testing.T) {
 	}
 }
 
-// A member of an earlier release names a ring ID before it has the entry with the adoption.
+// A member names a ring ID before it can show the entry with the adoption.
 func TestRingIDWithoutItsEntryCostsNoTables(t *testing.T) {
 	w := halfMerged(t)
 	a, y := w.nodes["a"], w.nodes["y"]

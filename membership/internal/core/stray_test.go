@@ -127,7 +127,7 @@ func TestRingOfAFormerStrayMergesAndLeavesItAMember(t *testing.T) {
 	}
 }
 
-// An older release sends no entries with its rejection.
+// A rejection need not have entries.
 func TestEvictedStrayStopsWithoutTheTombstone(t *testing.T) {
 	w := strayed(t, core.Config{})
 	w.loses = func(_ string, m message.Message) bool {

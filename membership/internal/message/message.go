@@ -113,7 +113,7 @@ type Meet struct {
 
 	Features Features `cbor:"8,keyasint,omitempty"`
 	Epoch    *Epoch   `cbor:"9,keyasint,omitempty"`  // of the sender, unless it is alone
-	MoreIDs  []uint64 `cbor:"10,keyasint,omitempty"` // ring IDs whose entries the sender has yet to save or, in earlier releases, to receive
+	MoreIDs  []uint64 `cbor:"10,keyasint,omitempty"` // ring IDs whose entries the sender has yet to save
 }
 
 // Welcome answers a Meet: its sender is in the ring. It is also sent, unasked, to a
