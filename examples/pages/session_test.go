@@ -96,7 +96,7 @@ func (s *session) runLines(lines []string) string {
 			must(s.t, os.Mkdir(filepath.Join(s.dir, words[1]), 0o755))
 		case words[0] == "cd":
 			s.dir = filepath.Join(s.dir, words[1])
-		case line == "head -c 24 /dev/urandom | base64 >token":
+		case line == "(umask 077; head -c 24 /dev/urandom | base64 >token)":
 			must(s.t, os.WriteFile(filepath.Join(s.dir, "token"), []byte(rand.Text()+"\n"), 0o600))
 		case words[0] == "curl":
 			out.WriteString(s.curl(words[1:]))
