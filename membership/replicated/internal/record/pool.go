@@ -5,12 +5,15 @@ import "sync"
 // A Pool issues the dots of one process in one view. Nothing on a disk decides a dot, so none is
 // reused after a disk was erased or restored, or a tombstone was reclaimed. It is safe for concurrent use.
 type Pool struct {
-	nonce uint64
-
-	mu       sync.Mutex
-	count    uint64
-	reserved map[slot]bool
+	mu        sync.Mutex
+	nonce     uint64
+	count     uint64
+	reserved  map[slot]bool
+	abandoned int // the reserved slots that are never released
 }
+
+// maxAbandoned limits the memory of a pool while writes keep failing.
+const maxAbandoned = 1024
 
 // A slot is the right to write one key as one actor.
 type slot struct {
@@ -18,7 +21,8 @@ type slot struct {
 	index uint64
 }
 
-// NewPool returns a pool whose actors have the given nonce, which no other pool may have.
+// NewPool returns a pool whose actors have the given nonce, or later those that follow it. No other pool may
+// have those, so it should be random.
 func NewPool(nonce uint64) *Pool {
 	return &Pool{nonce: nonce, reserved: make(map[slot]bool)}
 }
@@ -27,7 +31,7 @@ func NewPool(nonce uint64) *Pool {
 // until [Pool.Release].
 //
 // The dot covers the actor's earlier writes, so the write's read must see them all. Therefore reserve
-// before reading, and do not release after a write that may have reached only a minority.
+// before reading, and call [Pool.Abandon] after a write that may have reached only a minority.
 func (p *Pool) Reserve(key string) Dot {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,5 +48,20 @@ func (p *Pool) Reserve(key string) Dot {
 func (p *Pool) Release(key string, d Dot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.reserved, slot{key, d.Actor.Slot})
+	if d.Actor.Nonce == p.nonce {
+		delete(p.reserved, slot{key, d.Actor.Slot})
+	}
+}
+
+// Abandon notes that the slot of a dot stays reserved for good. After many of those, the pool starts afresh
+// with other actors.
+func (p *Pool) Abandon(d Dot) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if d.Actor.Nonce != p.nonce {
+		return
+	}
+	if p.abandoned++; p.abandoned >= maxAbandoned {
+		p.nonce, p.reserved, p.abandoned = p.nonce+1, make(map[slot]bool), 0
+	}
 }

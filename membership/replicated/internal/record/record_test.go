@@ -77,3 +77,20 @@ func FuzzMerge(f *testing.F) {
 		}
 	})
 }
+
+// The slots of one key would otherwise grow without limit, and so would the search for a free one.
+func TestPoolForgetsAbandonedSlots(t *testing.T) {
+	pool, used := record.NewPool(1), make(map[record.Actor]bool)
+	early := pool.Reserve("k")
+	for i := range 3000 {
+		d := pool.Reserve("k")
+		if used[d.Actor] || d.Actor.Slot > 2000 {
+			t.Fatalf("write %d has the actor %v", i, d.Actor)
+		}
+		used[d.Actor] = true
+		pool.Abandon(d)
+		if i == 2000 {
+			pool.Release("k", early) // its slot now belongs to an actor that was abandoned
+		}
+	}
+}

@@ -72,6 +72,7 @@ var problems = []problem{
 	listing(repairable, "cannot use their storage", func(r *checkReply) []string { return r.NodesWith("replicated-storage") }),
 	listing(repairable, "stale data", func(r *checkReply) []string { return r.NodesWith("replicated-stale") }),
 	listing(mentioned, "recent damage", func(r *checkReply) []string { return r.NodesWith("replicated-damage") }),
+	listing(mentioned, "slow storage", func(r *checkReply) []string { return r.NodesWith("replicated-slow") }),
 	listing(mentioned, "missing replicas", func(r *checkReply) []string { return r.NodesWith("replicated-missing") }),
 	{severity: mentioned, phrase: "a store has an unfinished handoff", found: diagnosed("replicated-handoff")},
 	{severity: mentioned, phrase: "a store has only one copy", found: diagnosed("replicated-one-copy")},

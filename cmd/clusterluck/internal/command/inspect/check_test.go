@@ -63,6 +63,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("replicated-storage", "a")}, "cannot use their storage: a", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-stale", "a")}, "stale data: a", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-damage", "a")}, "recent damage: a", false, false},
+		{checkReply{Diagnosis: diagnosis("replicated-slow", "a")}, "slow storage: a", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-missing", "a")}, "missing replicas: a", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-handoff")}, "a store has an unfinished handoff", false, false},
 		{checkReply{Diagnosis: diagnosis("replicated-one-copy")}, "a store has only one copy", false, false},
