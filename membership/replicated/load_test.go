@@ -20,10 +20,11 @@ type workload struct {
 	size     int           // of a value
 	rate     int           // bytes in a second
 	deadline time.Duration // of a request
+	spread   bool          // the requests go through all three nodes instead
 }
 
 func (w workload) String() string {
-	return fmt.Sprintf("gets=%v,size=%d,rate=%d,deadline=%v", w.gets, w.size, w.rate, w.deadline)
+	return fmt.Sprintf("gets=%v,size=%d,rate=%d,deadline=%v,spread=%v", w.gets, w.size, w.rate, w.deadline, w.spread)
 }
 
 // start prepares the cluster, and returns a function that makes one request.
@@ -48,10 +49,14 @@ func (w workload) start(c *cluster) (request func() error) {
 	return func() (err error) {
 		ctx, cancel := context.WithTimeout(c.Context(), w.deadline)
 		defer cancel()
-		if n := count.Add(1); w.gets {
-			_, _, err = c.store("n1").Get(ctx, keys[n%20])
+		n, via := count.Add(1), "n1"
+		if w.spread {
+			via = fmt.Sprint("n", 1+n%3)
+		}
+		if w.gets {
+			_, _, err = c.store(via).Get(ctx, keys[n%20])
 		} else {
-			err = c.store("n1").Set(ctx, fmt.Sprint("new", n), value)
+			err = c.store(via).Set(ctx, fmt.Sprint("new", n), value)
 		}
 		return err
 	}
@@ -81,14 +86,14 @@ func closedLoop(callers int, d time.Duration, request func() error) (rate float6
 // An outcome counts the requests of an open loop.
 type outcome struct{ succeeded, refused, refusedLate atomic.Int64 }
 
-// openLoop starts requests at a fixed rate for the time d, and counts those that end after its first half.
+// openLoop starts requests at a fixed rate for the time d, and counts those that end after its first second.
 func openLoop(rate float64, d time.Duration, request func() error, running *sync.WaitGroup) *outcome {
 	o, start := new(outcome), time.Now()
 	for ; time.Since(start) < d; elapse(time.Duration(float64(time.Second) / rate)) {
 		running.Go(func() {
 			began := time.Now()
 			switch err := request(); {
-			case time.Since(start) < d/2 || time.Since(start) > d:
+			case time.Since(start) < time.Second || time.Since(start) > d:
 			case err == nil:
 				o.succeeded.Add(1)
 			case errors.Is(err, ErrOverloaded) && errors.Is(err, ErrUnavailable) && time.Since(began) < 50*time.Millisecond:
@@ -102,13 +107,16 @@ func openLoop(rate float64, d time.Duration, request func() error, running *sync
 }
 
 func TestGoodputUnderOverload(t *testing.T) {
-	const short, d = 300 * time.Millisecond, 24 * time.Second
+	const short, d = 300 * time.Millisecond, 16 * time.Second
 	workloads := []workload{
 		{size: 20 << 10, rate: 1 << 20, deadline: short},
-		{size: 200, rate: 16 << 10, deadline: time.Minute},
+		{size: 200, rate: 32 << 10, deadline: time.Minute, spread: true},
 		{gets: true, size: 20 << 10, rate: 256 << 10, deadline: time.Minute},
 		{size: 20 << 10, rate: 1 << 20, deadline: time.Minute},
+		{size: 200, rate: 16 << 10, deadline: time.Minute},
 		{size: 200, rate: 16 << 10, deadline: short},
+		{size: 200, rate: 100 << 10, deadline: time.Minute, spread: true},
+		{size: 200, rate: 100 << 10, deadline: short, spread: true},
 		{size: 512 << 10, rate: 4 << 20, deadline: time.Minute},
 		{gets: true, size: 20 << 10, rate: 1 << 20, deadline: short},
 		{gets: true, size: 200, rate: 16 << 10, deadline: time.Minute},
@@ -123,12 +131,12 @@ func TestGoodputUnderOverload(t *testing.T) {
 				}
 				scenarioWith(t, options{nodes: nodes, pace: defaultPace}, func(c *cluster) {
 					request := w.start(c)
-					capacity, _ := closedLoop(6, d/2, request)
+					capacity, _ := closedLoop(6, d/4, request)
 
 					var running sync.WaitGroup
 					defer running.Wait()
 					o := openLoop(factor*capacity, d, request, &running)
-					goodput := float64(o.succeeded.Load()) / (d / 2).Seconds()
+					goodput := float64(o.succeeded.Load()) / (d - time.Second).Seconds()
 					t.Logf("capacity %.0f, goodput %.0f, refused %d at once and %d later", capacity, goodput, o.refused.Load(), o.refusedLate.Load())
 					if goodput < 0.9*capacity || o.refused.Load() < 10*o.refusedLate.Load() {
 						t.Error("the goodput is too low, or too many refusals are late")
