@@ -105,7 +105,7 @@ func TestStoreRefusesAnObserver(t *testing.T) {
 			"import kv internal/command/store/testdata/export-v1.ndjson",
 		} {
 			stdout, stderr, code := command(t, "", slices.Concat(observer, []string{"store"}, strings.Fields(line))...)
-			if code != cli.ExitRefused || stdout != "" || strings.Contains(stderr, "may have only some") {
+			if code != cli.ExitRefused || stdout != "" {
 				t.Errorf("%s exits %d:\n%s%s", line, code, stdout, stderr)
 			}
 		}
@@ -156,14 +156,12 @@ func TestStoreExportRestoresOntoAnotherCluster(t *testing.T) {
 			t.Errorf("a failed export looks complete: %s", partial)
 		}
 		_, stderr = storeCommand(t, nodes[0], cli.ExitDegraded, backup, "import", "kv")
-		for _, want := range []string{"can be run again", fmt.Sprintf("key %q may have only some of its 3 values", "cart\xff")} {
-			if !strings.Contains(stderr, want) {
-				t.Errorf("got %q, want %q", stderr, want)
-			}
+		if !strings.Contains(stderr, "can be run again") {
+			t.Errorf("got %q, want the advice to run it again", stderr)
 		}
 
 		// The import has written nothing, so deleting or overwriting the key would lose its current values.
-		if !strings.Contains(stderr, "delete the key only if") || strings.Contains(stderr, "--overwrite") {
+		if strings.Contains(stderr, "delete") || strings.Contains(stderr, "--overwrite") {
 			t.Errorf("the advice can lose data: %s", stderr)
 		}
 	})

@@ -384,6 +384,25 @@ func TestImportFinishesAKeyWhoseCallerHasGone(t *testing.T) {
 	})
 }
 
+func TestFailedImportLeavesNoPartOfAKey(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		var merges atomic.Int32
+		c.intercept(func(_ string, r transport.RequestInfo) error {
+			if r.Event == eventMerge && merges.Add(1) > 3 {
+				return errInjected
+			}
+			return nil
+		})
+		entry := Entry{"k", []Value{{Data: []byte("a")}, {Data: []byte("b")}, {Data: []byte("c")}, {Data: []byte("d")}}}
+		_, _ = c.store("n1").Import(c.Context(), entry, false) // it may fail
+		c.intercept(nil)
+
+		_, err := c.store("n1").Import(c.Context(), entry, false)
+		c.ok(err)
+		c.wantValues(c.store("n2"), "k", "a", "b", "c", "d")
+	})
+}
+
 func TestEachRequestIsCountedOnce(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		node := c.AddClient("front")

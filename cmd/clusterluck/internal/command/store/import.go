@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +19,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership/replicated"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 const (
@@ -48,7 +46,6 @@ type importer struct {
 
 	total         int // keys in the export
 	written, kept atomic.Int64
-	noting        sync.Mutex // held to write to standard error while keys are in flight
 }
 
 func newImportCommand(e *app.Env) *cobra.Command {
@@ -123,8 +120,6 @@ func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.S
 			return im.write(ctx, t, k)
 		})
 
-		im.noting.Lock()
-		defer im.noting.Unlock()
 		progress.show(func() string { return fmt.Sprintf("%v, of %s", im.counts(), cli.Count(im.total, "key")) })
 		return nil
 	})
@@ -143,27 +138,12 @@ func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
 			im.kept.Add(1)
 			return nil
 		case !errors.Is(err, replicated.ErrOverloaded) || time.Now().After(giveUp):
-			im.noteUnfinished(k, err)
 			return fmt.Errorf("line %d: key %s: %w", k.line, textfile.Excerpt(k.Key), err)
 		}
 		if err := cli.Wait(ctx, overloadPause); err != nil {
 			return err
 		}
 	}
-}
-
-// noteUnfinished names a key whose siblings may have been written in part, because a second import would keep it so.
-// The key may also be untouched, and hold values that are newer than the export.
-func (im *importer) noteUnfinished(k exportedKey, err error) {
-	refused := errors.Is(err, replicated.ErrOverloaded) || transport.NotDelivered(err)
-	if len(k.Values) == 1 || refused || errors.Is(err, context.Canceled) {
-		return
-	}
-	im.noting.Lock()
-	defer im.noting.Unlock()
-	im.env.Note("line %d: key %s may have only some of its %d values, and the next import would not add the rest: "+
-		"first run store get -o json, and delete the key only if it has some of that line's values and no others",
-		k.line, textfile.Excerpt(k.Key), len(k.Values))
 }
 
 func (im *importer) counts() importCounts {
