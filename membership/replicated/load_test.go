@@ -67,8 +67,9 @@ func closedLoop(callers int, d time.Duration, request func() error) (rate float6
 	var succeeded, failures atomic.Int64
 	var loops sync.WaitGroup
 	start := time.Now()
-	for range callers {
+	for i := range callers {
 		loops.Go(func() {
+			elapse(time.Duration(i) * 100 * time.Microsecond) // or all would share each batch
 			for time.Since(start) < d {
 				if request() == nil {
 					succeeded.Add(1)
