@@ -90,6 +90,11 @@ func (c *cluster) join(processes []*child.Child) error {
 	return nil
 }
 
+// maxGrowTime limits the wait for a new member. That of etcd sometimes stays busy for minutes.
+const maxGrowTime = 20 * time.Second
+
+var errStillGrowing = errors.New("the new member is not ready")
+
 // grow adds a member, and returns the time from its join until it has its keys.
 func (c *cluster) grow() (time.Duration, error) {
 	index := len(c.processes)
@@ -101,8 +106,14 @@ func (c *cluster) grow() (time.Duration, error) {
 	}
 
 	start := time.Now()
-	err := c.join(c.processes[index:])
-	return time.Since(start), err
+	joined := make(chan error, 1)
+	go func() { joined <- c.join(c.processes[index:]) }()
+	select {
+	case err := <-joined:
+		return time.Since(start), err
+	case <-time.After(maxGrowTime):
+		return 0, errStillGrowing
+	}
 }
 
 // run runs a load in one member.

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -76,11 +77,16 @@ func runLarge(env report.Env) (rows []report.Row, err error) {
 		}
 	}
 
+	unmatched := false // etcd has no result to compare with
 	r, err = all.measure(1, func(c *cluster, _ int) (sample, error) {
 		elapsed, err := c.grow()
+		unmatched = errors.Is(err, errStillGrowing) && c.contender == etcd
 		return sample{float64(keys) / elapsed.Seconds(), int64(keys)}, err
 	})
-	if err != nil {
+	switch {
+	case unmatched:
+		return rows, nil
+	case err != nil:
 		return rows, err
 	}
 	return slices.Concat(rows, r.rateRows("new member", newMemberGoal)), nil
