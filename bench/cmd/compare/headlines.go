@@ -26,7 +26,7 @@ var headlines = map[string]string{
 		`.*packet loss|a broadcast reaches all.*|two halves .*s|one member among .*`,
 	"membership.idle": `idle: garbage .*, 32 nodes`,
 
-	"replicated":       `set, 200 B, callers 64, boltstore`,
+	"replicated":       `(get|set), 200 B, callers 64, boltstore`,
 	"replicated.large": `(written for a )?set, pebblestore`,
 
 	"entity": `settle after .*, 128 members: (time|calls)`,
