@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270105153508-c02f40b9ad8e
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270105125847-f2086e60954b
+	github.com/clusterluck/clusterluck v0.0.0-20270106072210-ad047e8a67aa
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270106072210-ad047e8a67aa
 	github.com/zeebo/xxh3 v1.2.1
 	golang.org/x/text v0.45.0
 )
