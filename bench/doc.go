@@ -13,5 +13,5 @@
 // Command cmd/record and package clients test hashring/compat against other programs.
 //
 // This module is outside the workspace, so that the compared libraries do not raise the
-// dependency versions of the other modules. It needs Go 1.26.5, because francis does.
+// dependency versions of the other modules. It needs Go 1.27.4, because francis does.
 package bench

@@ -1,13 +1,13 @@
 module github.com/clusterluck/clusterluck/fuzz
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0
 	github.com/clusterluck/clusterluck/transport v0.0.0
 	github.com/flynn/noise v1.1.0
 	github.com/fxamacker/cbor/v2 v2.10.0
-	github.com/leanovate/gopter v0.2.9 // later versions add hundreds of unused modules to the graph
+	github.com/leanovate/gopter v0.2.11 // later versions add hundreds of unused modules to the graph
 )
 
 require (

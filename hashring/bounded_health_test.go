@@ -94,9 +94,7 @@ func TestAcquireSucceedsWhileHealthChanges(t *testing.T) {
 	b.SetHealthy("n4", false)
 	var wg sync.WaitGroup
 	for g := range 3 { // n3 stays healthy
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for i := range 2000 {
 				l, ok := b.Acquire(strconv.Itoa(i))
 				if !ok || l.Node == "n4" {
@@ -106,7 +104,7 @@ func TestAcquireSucceedsWhileHealthChanges(t *testing.T) {
 				b.SetHealthy("n"+strconv.Itoa(g), i%2 == 0)
 				l.Release()
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	for _, n := range numbered(5) {

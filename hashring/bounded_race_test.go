@@ -21,9 +21,7 @@ func TestBoundedRace(t *testing.T) {
 		leases := make([][]hashring.Lease, racers)
 		var wg sync.WaitGroup
 		for g := range racers {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				for i := range units {
 					lease, ok := l.b.Acquire(strconv.Itoa(i % 9))
 					if !ok {
@@ -31,7 +29,7 @@ func TestBoundedRace(t *testing.T) {
 					}
 					leases[g] = append(leases[g], lease)
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		if got := l.b.Total(); got != racers*units {
@@ -48,13 +46,11 @@ func TestBoundedRace(t *testing.T) {
 			t.Errorf("c = %v: the nodes have %d units, want %d", c, sum, racers*units)
 		}
 		for g := range racers {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				for _, lease := range leases[g] {
 					lease.Release()
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		for id := range r.Weights() {
@@ -79,9 +75,7 @@ func TestBoundedRaceWithRing(t *testing.T) {
 	}
 	var wg sync.WaitGroup
 	for g := range racers {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			var held []hashring.Lease
 			for i := range rounds {
 				lease, ok := b.Acquire(strconv.Itoa(g + i))
@@ -98,7 +92,7 @@ func TestBoundedRaceWithRing(t *testing.T) {
 			for _, lease := range held {
 				lease.Release()
 			}
-		}()
+		})
 	}
 	for i := range rounds / 2 {
 		id := "n" + strconv.Itoa(1+i%5) // n0 stays

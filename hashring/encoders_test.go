@@ -73,7 +73,7 @@ func isRejected[T marshaler](t *testing.T, v T) {
 			t.Errorf("a method of %T: got %v, want ErrUnsupported with advice", v, err)
 		}
 	}
-	// Since Go 1.27, encoding/json replaces an error that wraps ErrUnsupported.
+	// Package encoding/json replaces an error that wraps ErrUnsupported.
 	if data, err := json.Marshal(v); err == nil {
 		t.Errorf("json of %T: got %s, want an error", v, data)
 	}

@@ -103,9 +103,7 @@ func TestReadsDuringPatches(t *testing.T) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for g := range 3 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			rnd := rand.New(rand.NewPCG(2, uint64(g)))
 			for {
 				select {
@@ -121,7 +119,7 @@ func TestReadsDuringPatches(t *testing.T) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	rnd := rand.New(rand.NewPCG(3, 0))
 	for range max(rounds(300), 100) {

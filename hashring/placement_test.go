@@ -412,13 +412,11 @@ func TestPlacementConcurrentReaders(t *testing.T) {
 		var readers sync.WaitGroup
 		sums := make([]int, 4)
 		for r := range sums {
-			readers.Add(1)
-			go func() {
-				defer readers.Done()
+			readers.Go(func() {
 				for i := range uint64(2000) {
 					sums[r] += p.Locate(splitMix(11, i))
 				}
-			}()
+			})
 		}
 		readers.Wait()
 		for _, sum := range sums[1:] {

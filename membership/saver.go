@@ -42,9 +42,7 @@ func (g *gossip) writeNext() {
 		}
 		return
 	}
-	g.saving.Add(1)
-	go func() {
-		defer g.saving.Done()
+	g.saving.Go(func() {
 		state, err := codec.MarshalState(s.State)
 		if err == nil {
 			err = g.store.Save(codec.StateVersion(s.State), state)
@@ -57,7 +55,7 @@ func (g *gossip) writeNext() {
 			}
 			g.writeNext()
 		})
-	}()
+	})
 }
 
 // reportSave emits Unsaved when saving starts to fail, and Saved when it recovers.

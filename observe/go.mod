@@ -1,6 +1,6 @@
 module github.com/clusterluck/clusterluck/observe
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270106072216-b791896ccdaf

@@ -26,7 +26,7 @@ trap 'rm -f "$log"' EXIT
 # shellcheck disable=SC2086 # one word per package
 go test -race -short -timeout 30m $packages "${@:2}" 2>&1 | tee "$log" && exit
 
-# In Go 1.26, the detector itself can crash when two threads run the timers of one
+# The detector itself can crash when two threads run the timers of one
 # synctest bubble (https://go.dev/issue/78156). Such a run has no verdict, so it is
 # repeated with GOMAXPROCS=1, where that cannot happen, provided that no test failed and
 # no race was reported. A fault in Go code prints neither of these two signatures.

@@ -1,6 +1,6 @@
 module github.com/clusterluck/clusterluck/transport
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/flynn/noise v1.1.0

@@ -24,8 +24,7 @@ const answersHeld = 16
 
 // codeOf returns the wire code and text of an error.
 func codeOf(err error) (code, text string) {
-	var remote *RemoteError
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*RemoteError](err); ok {
 		return wire.Cut(remote.Code, wire.CodeMax), wire.Cut(remote.Text, wire.TextMax)
 	}
 	var c interface{ Code() string }

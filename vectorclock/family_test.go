@@ -106,16 +106,14 @@ func TestConcurrentComparisonsWithOneMoreActor(t *testing.T) {
 	var all sync.WaitGroup
 	for _, actor := range []string{"a", "c", "e", "g"} {
 		partner, same := build(actor), build()
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			for range 5000 {
 				if partner.Compare(shared) != vectorclock.After || shared.Compare(same) != vectorclock.Equal {
 					t.Errorf("wrong ordering with the actor %q", actor)
 					return
 				}
 			}
-		}()
+		})
 	}
 	all.Wait()
 }

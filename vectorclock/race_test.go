@@ -29,9 +29,7 @@ func TestConcurrentReadsWhileClonesAreWritten(t *testing.T) {
 		}
 		var all sync.WaitGroup
 		for g := range 4 {
-			all.Add(1)
-			go func() {
-				defer all.Done()
+			all.Go(func() {
 				c := shared.Clone()
 				if shared.Compare(alike) != vectorclock.Equal || shared.Compare(other) != want || shared.Hash() != hash {
 					t.Errorf("goroutine %d: the shared clock compares in another way", g)
@@ -44,7 +42,7 @@ func TestConcurrentReadsWhileClonesAreWritten(t *testing.T) {
 				if got, err := shared.MarshalBinary(); err != nil || string(got) != string(data) {
 					t.Errorf("goroutine %d: the shared clock changed: %v", g, err)
 				}
-			}()
+			})
 		}
 		all.Wait()
 	}

@@ -20,16 +20,13 @@ jobs:
       matrix:
         include:
           # The default steps include readme, which runs the README's commands.
-          - { name: Linux, os: ubuntu-latest, go: "1.26", steps: "" }
+          - { name: Linux, os: ubuntu-latest, go: "1.27", steps: "" }
           - { name: Linux, os: ubuntu-latest, go: stable, steps: vet readme clean }
-          - { name: Core, os: ubuntu-latest, go: "1.24", steps: core }
           - { name: macOS, os: macos-latest, go: stable, steps: readme clean }
-          - { name: Windows, os: windows-latest, go: "1.26", steps: short clean }
-          - { name: govulncheck, os: ubuntu-latest, go: "1.26", steps: vuln }
+          - { name: Windows, os: windows-latest, go: "1.27", steps: short clean }
+          - { name: govulncheck, os: ubuntu-latest, go: "1.27", steps: vuln }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
-    env:
-      GOWORK: ${{ matrix.steps == 'core' && 'off' || '' }} # the workspace needs a later Go
     steps:
       - uses: actions/checkout@v5
         with:

@@ -193,8 +193,7 @@ func flagError(cmd *cobra.Command, err error) error {
 // pflag and strconv.
 func valueError(bad *pflag.InvalidValueError) error {
 	cause := bad.Unwrap()
-	var number *strconv.NumError
-	if errors.As(cause, &number) {
+	if _, ok := errors.AsType[*strconv.NumError](cause); ok {
 		cause = fmt.Errorf("use a number from 0 to %d", math.MaxInt)
 		if bad.GetFlag().Value.Type() == "uint64" {
 			cause = fmt.Errorf("use a whole number from 0 to %d", uint64(math.MaxUint64))

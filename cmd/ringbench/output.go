@@ -118,8 +118,7 @@ func outputAdvice(cmd *cobra.Command) string {
 // explainOutputFlag adds advice to a flag error whose likely cause is a mix-up of the
 // flags for the output file and the output format.
 func explainOutputFlag(cmd *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		name := unknown.GetSpecifiedName()
 		switch {
 		case name == "output" && cmd.Flags().Lookup("out") != nil:

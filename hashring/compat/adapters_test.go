@@ -160,7 +160,7 @@ func TestEncodersRejectTablesAndSelectors(t *testing.T) {
 				t.Errorf("%T encodes as %q, %v; want ErrUnsupported with advice", v, data, err)
 			}
 		}
-		// Since Go 1.27, encoding/json replaces an error that wraps ErrUnsupported.
+		// Package encoding/json replaces an error that wraps ErrUnsupported.
 		if data, err := json.Marshal(v); err == nil {
 			t.Errorf("JSON of %T = %s, want an error", v, data)
 		}

@@ -211,9 +211,7 @@ func TestSetHealthyDuringLookups(t *testing.T) {
 	s := selectorOf(mustTable(t, compat.Options{Scheme: compat.Twemproxy}, nodes...), nodes)
 	var wg sync.WaitGroup
 	for _, n := range nodes[1:] {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for i := range 1000 {
 				_, err := s.PickServer(strconv.Itoa(i))
 				if err := errors.Join(err, s.SetHealthy(n.ID, i%2 == 0)); err != nil {
@@ -221,7 +219,7 @@ func TestSetHealthyDuringLookups(t *testing.T) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	wg.Wait()
 }

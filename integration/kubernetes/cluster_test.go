@@ -149,7 +149,7 @@ func (c *cluster) buildImages() map[string]image {
 		cp --parents /etc/ssl/certs/ca-certificates.crt .`, buildah("mount", base))
 	buildah("config", "--env=PATH=/goroot/bin:/usr/bin", "--env=HOME=/tmp", "--env=GOMODCACHE=/mod", "--env=GOCACHE=/cache",
 		"--env=GOPROXY=off", "--env=GOFLAGS=-buildvcs=false", base)
-	buildah("commit", "-q", "--rm", base, "docker.io/library/golang:1.26")
+	buildah("commit", "-q", "--rm", base, "docker.io/library/golang:1.27")
 
 	paths := strings.Split(c.run("go", "env", "GOROOT", "GOMODCACHE", "GOCACHE"), "\n")
 	images := make(map[string]image)

@@ -1,6 +1,6 @@
 module github.com/clusterluck/clusterluck/integration/migrator
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/golang-migrate/migrate/v4 v4.20.1

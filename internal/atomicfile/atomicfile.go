@@ -109,12 +109,10 @@ func fill(f *os.File, exact fs.FileMode, write func(io.Writer) error) (err error
 // cause strips the temporary file's name from an error, since the user never
 // specified it.
 func cause(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
-	var link *os.LinkError
-	if errors.As(err, &link) {
+	if link, ok := errors.AsType[*os.LinkError](err); ok {
 		return link.Err
 	}
 	return err

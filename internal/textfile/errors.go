@@ -36,8 +36,8 @@ func JSONError(data []byte, err error) error {
 // SyntaxOffset returns the offset of the first byte that cannot continue a JSON
 // text, or the length of data if there is none.
 func SyntaxOffset(data []byte) int64 {
-	// Since Go 1.27, an error is at the end of the invalid character or escape
-	// sequence, so it can take a few scans to find the first invalid byte.
+	// An error is at the end of the invalid character or escape sequence,
+	// so it can take a few scans to find the first invalid byte.
 	for {
 		var syntax *json.SyntaxError
 		if !errors.As(json.Unmarshal(data, new(struct{})), &syntax) || endsEarly(data, syntax) {
@@ -52,7 +52,7 @@ func endsEarly(data []byte, err *json.SyntaxError) bool {
 	if err.Offset == 0 || err.Error() == "unexpected end of JSON input" {
 		return true
 	}
-	// Before Go 1.27, the end of the input inside a literal is reported as a space.
+	// With GOEXPERIMENT=nojsonv2, the end of the input inside a literal is reported as a space.
 	return strings.HasPrefix(err.Error(), "invalid character ' '") && data[err.Offset-1] != ' '
 }
 

@@ -27,6 +27,6 @@
 // stops with the test, so a handler that sleeps must watch its context. The test must stop
 // anything else that it starts.
 //
-// In Go 1.26, the race detector can crash in a bubble, with a ThreadSanitizer error or a
+// The race detector can crash in a bubble, with a ThreadSanitizer error or a
 // segmentation violation (https://go.dev/issue/78156). The flag -cpu=1 avoids that.
 package clustertest

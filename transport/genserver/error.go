@@ -213,8 +213,7 @@ func describe(err error) (code, text string, data []byte) {
 			code, text, data = "", panicText(err, v), nil
 		}
 	}()
-	var remote *Error
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*Error](err); ok {
 		if err == error(remote) {
 			return remote.Code, remote.Text, remote.Data
 		}

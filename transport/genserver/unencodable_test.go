@@ -12,7 +12,7 @@ import (
 
 func TestFromAndPayloadAreNotEncodedAsEmpty(t *testing.T) {
 	for _, v := range []any{genserver.From{}, genserver.Payload{}} {
-		// Since Go 1.27, encoding/json replaces an error that wraps ErrUnsupported.
+		// Package encoding/json replaces an error that wraps ErrUnsupported.
 		if data, err := json.Marshal(v); err == nil {
 			t.Errorf("JSON of %T = %q, want an error", v, data)
 		}

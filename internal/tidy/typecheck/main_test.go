@@ -18,7 +18,7 @@ func TestTypeCheck(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":         "module example.com/a\n\ngo 1.24\n",
+		"go.mod":         "module example.com/a\n\ngo 1.27\n",
 		"a.go":           "package a\n\nimport (\n\t\"errors\"\n\n\t\"example.com/a/b\"\n)\n\nvar Err = errors.New(b.Name)\n",
 		"a_windows.go":   "package a\n\nvar wrong int = \"windows\"\n",
 		"b/b_linux.go":   "package b\n\nconst Name = \"b\"\n",

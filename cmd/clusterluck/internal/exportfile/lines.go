@@ -82,7 +82,7 @@ func Decode(text string, v any, configure func(*json.Decoder)) error {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return err
-	case errors.As(err, &corrupt): // since Go 1.27, it is also a mismatch
+	case errors.As(err, &corrupt): // it is also a mismatch
 		return fmt.Errorf("invalid JSON: %w", corrupt)
 	case errors.As(err, &mismatch):
 		return memberError(mismatch)
