@@ -146,8 +146,10 @@ func plainValues(flags *pflag.FlagSet) {
 			return
 		}
 		switch f.Value.Type() {
-		case "int", "uint64":
-			check(flags, f.Name, wholeNumber)
+		case "int":
+			check(flags, f.Name, intNumber)
+		case "uint64":
+			check(flags, f.Name, uint64Number)
 		case "float64":
 			checkFloat(flags, f.Name, "a number such as 1.25", func(float64) bool { return true })
 		case "duration":
@@ -177,6 +179,26 @@ func wholeNumber(text string) (string, error) {
 	return strconv.FormatInt(n, 10), err
 }
 
+// intNumber is like wholeNumber, for a flag of type int.
+func intNumber(text string) (string, error) {
+	plain, err := wholeNumber(text)
+	if err != nil {
+		return "", err
+	}
+	if _, err := strconv.Atoi(plain); err != nil {
+		return "", fmt.Errorf("use a number from 0 to %d", math.MaxInt)
+	}
+	return plain, nil
+}
+
+// uint64Number is like wholeNumber, for a flag of type uint64.
+func uint64Number(text string) (string, error) {
+	if strings.HasPrefix(text, "-") {
+		return "", fmt.Errorf("use a whole number from 0 to %d", uint64(math.MaxUint64))
+	}
+	return wholeNumber(text)
+}
+
 func duration(text string) (string, error) {
 	if _, err := time.ParseDuration(text); err != nil {
 		return "", errors.New("invalid duration; use a value such as 700ms, 5s or 2m")
@@ -189,18 +211,10 @@ func flagError(cmd *cobra.Command, err error) error {
 	return cli.Usagef("%w", explainOutputFlag(cmd, err))
 }
 
-// valueError rewrites the error for an invalid flag value, omitting the wording of
-// pflag and strconv.
+// valueError rewrites the error for an invalid flag value, omitting the wording of pflag.
 func valueError(bad *pflag.InvalidValueError) error {
-	cause := bad.Unwrap()
-	if _, ok := errors.AsType[*strconv.NumError](cause); ok {
-		cause = fmt.Errorf("use a number from 0 to %d", math.MaxInt)
-		if bad.GetFlag().Value.Type() == "uint64" {
-			cause = fmt.Errorf("use a whole number from 0 to %d", uint64(math.MaxUint64))
-		}
-	}
 	value := strconv.Quote(bad.GetValue())
-	why := strings.TrimPrefix(cause.Error(), value+": ")
+	why := strings.TrimPrefix(bad.Unwrap().Error(), value+": ")
 	if strings.Trim(bad.GetValue(), "-.0123456789") == "" && bad.GetValue() != "" {
 		value = bad.GetValue()
 	}
