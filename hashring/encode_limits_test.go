@@ -143,6 +143,7 @@ func TestDecodeLimitComesBeforeNodes(t *testing.T) {
 }
 
 func TestDecodeJSONAllocatesLittleToRefuse(t *testing.T) {
+	testenv.SkipUnderRace(t, "it makes the pools of package json drop their buffers")
 	const start = `{"version":1,"layout":"v1","points":127,"probes":1,"fingerprint":"00000000000000000000000000000000"`
 	list := func(item string) string {
 		return start + `,"nodes":[` + strings.Repeat(item+",", 300_000/len(item)) + item + `]}`
