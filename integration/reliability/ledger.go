@@ -85,6 +85,8 @@ A new range of seeds can fail for these reasons, even where its row shows no vio
 - **A node that changes sides in a fork can remain a cluster of its own.** About one seed of the simulator in 80,000 meets this limit, in its family ` + "`seeds`" + `.
 - **A node that has left can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)**, after a long partition.
   About one seed of the simulator in 190,000 meets this limit, in the check membership-database.
+- **A replicated store can discard a surviving copy** after [the loss of a majority](docs/how-to/repair-a-store.md#accept-a-loss), if a change of placement was being decided.
+  About one walk of the store's model in 100,000 meets this limit, such as seed 734285.
 - **A call among separated instances can time out** without any fault, while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
   That occasionally fails one of the entities' schedules without faults.
 
