@@ -39,7 +39,7 @@ func inboxMethod(name string) entity.Method[letter, struct{}] {
 	return entity.Method[letter, struct{}]{Kind: "inbox", Name: name}
 }
 
-// Three hosts of the last release run on a store of format 1 without the status columns. They are migrated, upgraded,
+// Three hosts of the last release start on a store of format 1 without the status columns. They are migrated, upgraded,
 // rolled back and upgraded again, one at a time. Their queue has running, failing, delayed and parked rows throughout,
 // and one host crashes in each rollout.
 func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
@@ -55,9 +55,11 @@ func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 	must(t, errorOf(store.Swap(t.Context(), "$store", "id", 0, []byte("AAAAAAAA")))) // an ID without a format
 	p, ids := &postOffice{fleet: newFleet(t)}, []string{"a", "b", "c"}
 	p.unmigrated = true
+	wantOldFormat(t, store, true)
 	for _, id := range ids {
 		p.start(old, id, "-store", server.url())
 	}
+	wantOldFormat(t, store, false) // a host upgrades it at its start
 	// One sender keeps the store that it has opened before the migration, and the other opens its
 	// own later.
 	stopFirst := p.load(store)
@@ -68,7 +70,6 @@ func TestPostgresQueueSurvivesUpgradesAndARollback(t *testing.T) {
 	stopSecond := p.load(openTx(t, db, pgstore.Config{}))
 	defer stopSecond()
 	p.awaitProgress()
-	wantOldFormat(t, store, true)
 
 	for round, programs := range []string{current, old, current} {
 		for i, id := range ids {
