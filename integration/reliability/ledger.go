@@ -89,6 +89,7 @@ A new range of seeds can fail for these reasons, even where its row shows no vio
   About one walk of the store's model in 100,000 meets this limit, such as seed 734285.
 - **A call among separated instances can time out** without any fault, while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
   That occasionally fails one of the entities' schedules without faults.
+- **A pool's drain can time out, and casts sent just before a leave can be lost.** Seeds 2710695 and 2710780 of membership's schedules show this. The causes are not known.
 
 [Testing](docs/internals/testing.md#limits-of-the-protocol) explains how the simulator reports the first three.
 
