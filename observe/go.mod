@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270108101521-f00bf977911a
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270108111157-4d7fa63abf8b
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270108121947-8f98b2450264
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270108101521-f00bf977911a
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
