@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -23,22 +24,38 @@ const (
 	paceBytes        = 4 << 20
 )
 
+const formatVersion = pebble.FormatTableFormatV6 // part of the stored format
+
 var errDamaged = errors.New("damaged")
+
+func damaged(err error) bool { return errors.Is(err, errDamaged) || pebble.IsCorruptionError(err) }
+
+func badSector(err error) bool { return errors.Is(err, syscall.EIO) }
+
+// A mode says how a database is opened.
+type mode int
+
+const (
+	readWrite mode = iota
+	readOnly
+	salvaging // read-only, and its tables may differ from its manifest
+)
 
 // A database is one run of Pebble, from its opening until the first failure of a write to its files.
 type database struct {
 	pebble   *pebble.DB
 	fs       *haltingFS
-	readOnly bool
+	mode     mode
 	cache    *cache
-	unpaced  int // the bytes written since the last check of the backlog
+	unpaced  int    // the bytes written since the last check of the backlog
+	stateSum []byte // see stateKey; nil until the first write
 
 	background atomic.Pointer[error] // the last error of a flush or a compaction
 	fatal      chan struct{}         // receives a token if Pebble has asked to end the process
 }
 
-func openDatabase(files vfs.FS, path string, readOnly bool) (*database, error) {
-	db := &database{fs: newHaltingFS(files), readOnly: readOnly, cache: newCache(), fatal: make(chan struct{}, 1)}
+func openDatabase(files vfs.FS, path string, mode mode) (*database, error) {
+	db := &database{fs: newHaltingFS(files), mode: mode, cache: newCache(), fatal: make(chan struct{}, 1)}
 	err := db.call(func() (err error) {
 		db.pebble, err = pebble.Open(path, db.options())
 		return err
@@ -54,7 +71,7 @@ func openDatabase(files vfs.FS, path string, readOnly bool) (*database, error) {
 	if err == nil {
 		return db, nil
 	}
-	if _, system := errors.AsType[*fs.PathError](err); system && !errors.Is(err, fs.ErrNotExist) {
+	if _, system := errors.AsType[*fs.PathError](err); system && !unreadable(err) {
 		return nil, err
 	}
 	return nil, fmt.Errorf("%w%.0w", err, errDamaged) // Pebble does not mark all such errors
@@ -63,11 +80,12 @@ func openDatabase(files vfs.FS, path string, readOnly bool) (*database, error) {
 // options leaves value separation off, because Pebble panics on a damaged file of values, also in a compaction.
 func (db *database) options() *pebble.Options {
 	o := &pebble.Options{
-		FormatMajorVersion: pebble.FormatTableFormatV6, // part of the stored format
-		ReadOnly:           db.readOnly,
-		FS:                 db.fs,
-		CacheSize:          256 << 20, // includes the memtables, and fills on demand
-		MemTableSize:       memTableSize,
+		FormatMajorVersion:      formatVersion,
+		ReadOnly:                db.mode != readWrite,
+		DisableConsistencyCheck: db.mode == salvaging,
+		FS:                      db.fs,
+		CacheSize:               256 << 20, // includes the memtables, and fills on demand
+		MemTableSize:            memTableSize,
 
 		// Pebble would wait for a compaction that can never succeed, so awaitBacklog takes the place of these.
 		MemTableStopWritesThreshold: math.MaxInt16,
@@ -108,7 +126,7 @@ func (db *database) call(f func() error) error {
 }
 
 // halted reports whether the database has stopped changing its files. It may then lack some that it reads.
-func (db *database) halted() bool { return !db.readOnly && db.fs.failure() != nil }
+func (db *database) halted() bool { return db.mode == readWrite && db.fs.failure() != nil }
 
 // scan is Storage.Scan. After an error it returns the key at which the scan can continue.
 func (db *database) scan(from []byte, yield func(key, value []byte) bool) (next []byte, err error) {
@@ -163,8 +181,15 @@ func (db *database) write(batch map[string][]byte) error {
 		return err
 	}
 
+	sum, err := db.stateSumAfter(batch)
+	if err != nil {
+		return err
+	}
 	b := db.pebble.NewBatch()
 	defer b.Close()
+	if err := b.LogData(sum, nil); err != nil {
+		return err
+	}
 	for key, value := range batch {
 		var op *pebble.DeferredBatchOp
 		if value == nil {
@@ -187,7 +212,24 @@ func (db *database) write(batch map[string][]byte) error {
 	for key, value := range batch {
 		db.cache.set(key, value)
 	}
+	db.stateSum = sum
 	return nil
+}
+
+func (db *database) stateSumAfter(batch map[string][]byte) ([]byte, error) {
+	if state, changes := batch[stateKey]; changes {
+		return stateSum(state), nil
+	}
+	if db.stateSum != nil {
+		return db.stateSum, nil
+	}
+	return db.readStateSum()
+}
+
+func (db *database) readStateSum() ([]byte, error) {
+	sum := stateSum(nil)
+	_, err := db.get([]byte(stateKey), func(state []byte) { sum = stateSum(state) })
+	return sum, err
 }
 
 // awaitBacklog applies backpressure. It returns an error if a flush or a compaction fails meanwhile.

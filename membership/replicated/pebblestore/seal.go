@@ -2,7 +2,7 @@ package pebblestore
 
 // Pebble takes damage in its manifest or its last log for a write that a crash has interrupted. It drops the
 // rest of that file, and deletes the tables that the rest names. After Close no write was interrupted, so Close
-// records the checksums of those files in a seal, and Open refuses files that differ from it.
+// records the checksums of those files in a seal, and Open treats a file that differs from it as damaged.
 
 import (
 	"errors"
@@ -13,11 +13,18 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-const sealName = "CLOSED"
+const (
+	sealName     = "CLOSED"
+	markerPrefix = "marker."
+)
+
+// errManifest marks damage that no salvage can skip, because only the manifest tells which tables count.
+var errManifest = fmt.Errorf("damaged manifest%.0w", errDamaged)
 
 // seal writes the seal if it can. Without one, as on a full disk, the next Open proceeds as after a crash.
 func seal(dir string) {
@@ -53,11 +60,26 @@ func unseal(dir string) error {
 	if err != nil {
 		return err
 	}
+	var changed []string
+	var manifest string // the current one, which is the last
 	for line := range strings.Lines(string(sealed)) {
-		if !slices.Contains(lines, line) {
-			name, _, _ := strings.Cut(line, " ")
-			return fmt.Errorf("the file %q has changed since the storage was closed%.0w", name, errDamaged)
+		name, _, _ := strings.Cut(line, " ")
+		if isManifest(name) {
+			manifest = name
 		}
+		if !slices.Contains(lines, line) {
+			changed = append(changed, name)
+		}
+	}
+
+	const text = "the file %.40q has changed since the storage was closed%.0w"
+	for _, name := range changed {
+		if manifest != "" && name == manifest || strings.HasPrefix(name, markerPrefix) {
+			return fmt.Errorf(text, name, errManifest)
+		}
+	}
+	if len(changed) > 0 {
+		return fmt.Errorf(text, changed[0], errDamaged)
 	}
 
 	if err := os.Remove(path); err != nil {
@@ -74,7 +96,7 @@ func checksums(dir string) (lines []string, err error) {
 	}
 	for _, e := range entries {
 		name := e.Name()
-		if !isManifest(name) && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, "marker.") {
+		if !isManifest(name) && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, markerPrefix) {
 			continue
 		}
 
@@ -99,4 +121,20 @@ func syncDir(path string) error {
 		return err
 	}
 	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// syncParents makes the path to a directory durable. That includes the parents that have existed, because their
+// creator may not have synced them. Some cannot be synced, and are not this process's own.
+func syncParents(dir string) error {
+	dir, err := filepath.Abs(dir)
+	for err == nil && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		err = syncDir(dir)
+		for _, harmless := range []error{os.ErrPermission, syscall.EINVAL, syscall.EROFS, errors.ErrUnsupported} {
+			if errors.Is(err, harmless) {
+				err = nil
+			}
+		}
+	}
+	return err
 }

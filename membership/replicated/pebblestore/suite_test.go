@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -32,6 +33,11 @@ type opener func(dir string) (storage, error)
 var openers = map[string]opener{
 	"boltstore":   func(dir string) (storage, error) { return boltstore.Open(dir) },
 	"pebblestore": func(dir string) (storage, error) { return pebblestore.Open(dir) },
+}
+
+func TestMain(m *testing.M) {
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+	m.Run()
 }
 
 func forBoth(t *testing.T, test func(t *testing.T, open opener)) {
@@ -232,7 +238,7 @@ func restore(t *testing.T, files entries) (dir string) {
 }
 
 // Damage gives an error with the remedy, or else the store can delete all that it sees. Only boltstore may show
-// other data than was written, which the store's checksums detect.
+// changed entries, which the store's checksums detect.
 func TestDamagedFiles(t *testing.T) {
 	damages := map[string]func(data []byte, at int) []byte{
 		"truncated": func(data []byte, at int) []byte { return data[:at] },
@@ -288,7 +294,13 @@ func checkDamaged(t *testing.T, open opener, files entries, damaged string, writ
 	}
 
 	if _, checks := s.(*pebblestore.Storage); checks && !same(got, written) {
-		t.Errorf("got %d entries that differ from the %d written, and no error", len(got), len(written))
+		if !same(union(written, got), written) {
+			t.Errorf("got entries that were not written, and no error")
+		}
+		kept := strings.Replace(damaged, "replicated.db", "replicated.db.damaged", 1)
+		if after, err := os.ReadFile(filepath.Join(dir, kept)); err != nil || !bytes.Equal(after, files[damaged]) {
+			t.Errorf("entries are missing, and the damaged file has not stayed: %v", err)
+		}
 	}
 	for key := range got {
 		got[key] = nil

@@ -1,0 +1,190 @@
+package pebblestore_test
+
+import (
+	"bytes"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/pebblestore"
+)
+
+// stored returns the files of a storage with 1,000 records in a table, and 1,000 in a log. Each has a state.
+func stored(t *testing.T) (files, content entries) {
+	t.Helper()
+	dir, content := t.TempDir(), entries{}
+	for i, state := range []string{"first state", "second state"} {
+		s := openPebble.must(t, dir)
+		for j := range 50 {
+			batch := records(1000*i+20*j, 20, 200)
+			if j == 10 {
+				batch["state"] = []byte(state)
+			}
+			ok(t, s.Write(batch))
+			maps.Copy(content, batch)
+		}
+		ok(t, s.Close())
+	}
+	return filesOf(t, dir), content
+}
+
+// largest returns the name of the largest file with a suffix.
+func largest(files entries, suffix string) (found string) {
+	for name, data := range files {
+		if strings.HasSuffix(name, suffix) && len(data) > len(files[found]) {
+			found = name
+		}
+	}
+	return found
+}
+
+// changed returns the files with the result of f for one of them.
+func changed(files entries, name string, f func(data []byte) []byte) entries {
+	return union(files, entries{name: f(slices.Clone(files[name]))})
+}
+
+// threeFaults changes two bytes, and zeroes a page.
+func threeFaults(data []byte) []byte {
+	data[100] ^= 1
+	clear(data[len(data)/2:][:4096])
+	data[len(data)*3/4] ^= 1
+	return data
+}
+
+// wantMost checks that the storage has the state and no changed entry, and lacks at most some entries.
+func wantMost(t *testing.T, s storage, content entries, lacking int) {
+	t.Helper()
+	got, err := contentOf(s)
+	ok(t, err)
+	if got["state"] == nil || !same(union(content, got), content) || len(got) < len(content)-lacking {
+		t.Errorf("got %d of %d entries, and the state %q; want all but %d, unchanged", len(got), len(content), got["state"], lacking)
+	}
+}
+
+func TestSalvageLosesOnlyTheDamagedEntries(t *testing.T) {
+	files, content := stored(t)
+	table, log, seal := largest(files, ".sst"), largest(files, ".log"), largest(files, "CLOSED")
+	tests := []struct {
+		name    string
+		files   entries
+		lacking int
+	}{
+		{"blocks of a table", changed(files, table, threeFaults), 100},
+		{"batches of a log", changed(files, log, threeFaults), 80},
+		{"batches of a log, after a kill", union(changed(files, log, threeFaults), entries{seal: nil}), 80},
+		{"the footer of a table", changed(files, table, func(data []byte) []byte { return data[:len(data)-9] }), 1000},
+		{"the seal", changed(files, seal, func(data []byte) []byte { return make([]byte, len(data)) }), 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := restore(t, tt.files)
+			s := openPebble.must(t, dir)
+			wantMost(t, s, content, tt.lacking)
+			ok(t, s.Close())
+			wantMost(t, openPebble.must(t, dir), content, tt.lacking)
+			if left, _ := filepath.Glob(s.String() + ".*"); !slices.Equal(left, []string{s.String() + ".damaged"}) {
+				t.Errorf("got %q, want only the damaged directory", left)
+			}
+		})
+	}
+}
+
+// An older state has forgotten views and votes, and nothing would show that.
+func TestSalvageNeverShowsAnOlderState(t *testing.T) {
+	files, _ := stored(t)
+	damageState := func(files entries) entries {
+		for name, data := range files {
+			if at := bytes.Index(data, []byte("second state")); at >= 0 {
+				data[at] ^= 1
+				files[name] = data
+			}
+		}
+		return files
+	}
+	flushed := restore(t, files)
+	ok(t, openPebble.must(t, flushed).Close())
+
+	for place, files := range map[string]entries{"log": damageState(files), "table": damageState(filesOf(t, flushed))} {
+		dir := restore(t, files)
+		s, err := openPebble(dir)
+		if err == nil {
+			_, err = contentOf(s)
+			ok(t, s.Close())
+		} else if !same(filesOf(t, dir), files) {
+			t.Errorf("%s: Open has changed the files that it refuses", place)
+		}
+		if err == nil || !strings.Contains(err.Error(), "keep the directory") {
+			t.Errorf("%s: got %v, want an error with the remedy", place, err)
+		}
+	}
+}
+
+func TestFailedSalvageLosesNothing(t *testing.T) {
+	files, content := stored(t)
+	files = changed(files, largest(files, ".log"), threeFaults)
+	dir := restore(t, files)
+
+	// Each attempt gets further.
+	for n := int64(0); ; n += 1 + n/2 {
+		var changes atomic.Int64
+		s, err := pebblestore.OpenOn(dir, failingFS(func(path string) bool {
+			return strings.Contains(path, ".partial") && changes.Add(1) > n
+		}))
+		if err == nil {
+			defer s.Close()
+			wantMost(t, s, content, 80)
+			return
+		}
+		if !strings.Contains(err.Error(), "make room") || strings.Contains(err.Error(), "aside") {
+			t.Fatalf("got %v, want only the advice to make room", err)
+		}
+		if !same(filesOf(t, dir), files) {
+			t.Fatal("the files have changed")
+		}
+	}
+}
+
+func TestKilledSalvage(t *testing.T) {
+	files, content := stored(t)
+	files = changed(files, largest(files, ".log"), threeFaults)
+	other := records(5000, 10, 100)
+	tests := map[string]entries{
+		"during the copy":     union(files, pebbleFiles(t, "replicated.db.partial", other), pebbleFiles(t, "replicated.db.readable", other)),
+		"after the copy":      union(files, pebbleFiles(t, "replicated.db.ready", other)),
+		"between the renames": union(pebbleFiles(t, "replicated.db.damaged", other), pebbleFiles(t, "replicated.db.ready", content)),
+	}
+	for name, files := range tests {
+		t.Run(name, func(t *testing.T) { wantMost(t, openPebble.must(t, restore(t, files)), content, 80) })
+	}
+}
+
+// Damage may remove batches from a log, but must not make up any.
+func FuzzIntactBatches(f *testing.F) {
+	s := openPebble.must(f, f.TempDir())
+	for i, size := range []int{10, 40_000, 10, 100} { // the second spans blocks
+		ok(f, s.Write(entries{"key": bytes.Repeat([]byte{byte(i)}, size)}))
+	}
+	ok(f, s.Close())
+	log, err := os.ReadFile(filepath.Join(s.String(), "000002.log"))
+	ok(f, err)
+	written := slices.Collect(pebblestore.IntactBatches(log, 2))
+	if len(written) != 4 {
+		f.Fatalf("got %d batches, want 4", len(written))
+	}
+
+	f.Add(uint(4), []byte{0xff, 0xff})    // a size that lies
+	f.Add(uint(32<<10), make([]byte, 19)) // the header of a last chunk
+	f.Fuzz(func(t *testing.T, at uint, damage []byte) {
+		data := slices.Clone(log)
+		copy(data[at%uint(len(data)):], damage)
+		for batch := range pebblestore.IntactBatches(data, 2) {
+			if !slices.ContainsFunc(written, func(b []byte) bool { return bytes.Equal(b, batch) }) {
+				t.Errorf("got the batch %.40x, which was not written", batch)
+			}
+		}
+	})
+}
