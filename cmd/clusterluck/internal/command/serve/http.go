@@ -21,8 +21,8 @@ type web struct {
 }
 
 // listen opens the address of --http. If the default address is in use, as by another node on
-// this machine, it opens any free port instead. It generates a token if it needs one and gets none.
-func listen(e *app.Env, s *serveFlags, token string) (*web, error) {
+// this machine, it opens any free port instead.
+func listen(e *app.Env, s *serveFlags) (*web, error) {
 	if s.http == "off" {
 		return new(web), nil
 	}
@@ -33,18 +33,29 @@ func listen(e *app.Env, s *serveFlags, token string) (*web, error) {
 	if err != nil {
 		return nil, cli.Usagef("--http: %w: choose a different address, or off", err)
 	}
-	w := &web{listener: l, token: token, file: s.tokenFile}
-	if token == "" && !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+	return &web{listener: l}, nil
+}
+
+// close frees the address, unless the node has done so.
+func (w *web) close() {
+	if w.listener != nil {
+		_ = w.listener.Close()
+	}
+}
+
+// setToken generates a token if the listener needs one and gets none.
+func (w *web) setToken(e *app.Env, s *serveFlags, token string) (err error) {
+	if w.listener == nil {
+		return nil
+	}
+	w.token, w.file = token, s.tokenFile
+	if token == "" && !w.listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		w.token = rand.Text()
 		if !cli.IsTerminal(e.Stderr) { // stderr is a log, which others may read
 			w.file, err = keepToken(s.dataDir, w.token)
 		}
 	}
-	if err != nil {
-		_ = l.Close()
-		return nil, err
-	}
-	return w, nil
+	return err
 }
 
 // keepToken writes a token to a file that only this user can read, and returns its path.

@@ -110,13 +110,29 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	servers, closeStore, err := s.openStore()
+	if err := s.checkStore(); err != nil {
+		return err
+	}
+	web, err := listen(e, s)
+	if err != nil {
+		return err
+	}
+	defer web.close()
+
+	// A large store takes longer to open than a liveness probe waits.
+	stopProbes := web.answerProbes()
+	servers, closeStore, err := s.openStore(ctx, c.Node.Logger)
+	stopProbes()
+	if errors.Is(err, context.Canceled) {
+		return nil // as for any other interrupted node
+	}
 	if err != nil {
 		return err
 	}
 	defer closeStore()
-	web, err := listen(e, s, c.Token)
-	if err != nil {
+
+	// Only now, or a second node on the same directory would replace the token of the first.
+	if err := web.setToken(e, s, c.Token); err != nil {
 		return err
 	}
 	note := e.Note

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"unicode"
@@ -18,20 +19,27 @@ import (
 // servers is the type of service.Config.Servers.
 type servers = map[string]func(context.Context, *genserver.Server) error
 
-// openStore returns the server of --store, if that is set, and the function that closes its storage once the
-// node has stopped.
-func (s *serveFlags) openStore() (_ servers, closeStorage func(), _ error) {
+// checkStore checks the flags that --store needs, if that is set.
+func (s *serveFlags) checkStore() error {
 	if s.store == "" && !s.all.Changed("store") {
-		return nil, func() {}, nil
+		return nil
 	}
 	if err := checkStoreName(s.store); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if s.dataDir == "" {
-		return nil, nil, cli.Usagef("--store needs --data-dir, or the node would lose its keys when it stops")
+		return cli.Usagef("--store needs --data-dir, or the node would lose its keys when it stops")
 	}
+	return nil
+}
 
-	storage, err := boltstore.Open(s.dataDir)
+// openStore returns the server of --store, if that is set, and the function that closes its storage once the
+// node has stopped.
+func (s *serveFlags) openStore(ctx context.Context, log *slog.Logger) (_ servers, closeStorage func(), _ error) {
+	if s.store == "" {
+		return nil, func() {}, nil
+	}
+	storage, err := boltstore.OpenContext(ctx, s.dataDir, log)
 	if err != nil {
 		return nil, nil, cli.Usagef("--data-dir: %w", denied.Explain(s.dataDir, err))
 	}
