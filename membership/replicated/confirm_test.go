@@ -1,0 +1,94 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// delayLink sets the time that the messages from one node to another take.
+func (c *cluster) delayLink(from, to string, d time.Duration) {
+	c.Network().Change(from, to, func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = d, d })
+}
+
+// The request, or only its confirmation, arrives after its call has timed out and another write was acknowledged.
+func TestLateWriteOfAClientKeepsALaterValue(t *testing.T) {
+	writes := map[string]func(context.Context, *Store) error{
+		opSet:   func(ctx context.Context, s *Store) error { return s.Set(ctx, "k", []byte("late")) },
+		opClear: func(ctx context.Context, s *Store) error { return s.Clear(ctx, "k") },
+		opImport: func(ctx context.Context, s *Store) error {
+			_, err := s.Import(ctx, Entry{Key: "k", Values: []Value{{Data: []byte("late")}}}, true)
+			return err
+		},
+	}
+	scenario(t, 3, func(c *cluster) {
+		node, member := c.AddClient("client"), c.ownerOf("k")
+		admin := NewAdmin(membership.Operator{Kernel: node.Kernel(), Node: member}, serverName)
+		for op, write := range writes {
+			for _, delay := range []time.Duration{700 * time.Millisecond, 1500 * time.Millisecond} {
+				for _, s := range []*Store{NewClient(node, serverName), admin} {
+					c.ok(s.Set(c.Context(), "k", []byte("first")))
+					c.delayLink("client", member, delay)
+					if write(c.within(time.Second), s) == nil {
+						c.Fatalf("the %s has not timed out", op)
+					}
+					c.ok(c.store("n1").Set(c.Context(), "k", []byte("later")))
+
+					elapse(3 * time.Second)
+					c.delayLink("client", member, 0)
+					values, _, err := c.store("n1").Get(c.Context(), "k")
+					if !slices.ContainsFunc(values, func(v []byte) bool { return string(v) == "later" }) {
+						c.Errorf("after a %s that was %v late, got %q, %v", op, delay, values, err)
+					}
+				}
+			}
+		}
+	})
+}
+
+// The requests for a confirmation are on their way when the callers give up.
+func TestAbandonedWritesGiveUpTheirTurns(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client, member := c.addClient("client"), c.ownerOf("k")
+		c.ok(client.Set(c.Context(), "k", []byte("first")))
+		c.delayLink(member, "client", 200*time.Millisecond)
+
+		ctx, cancel := context.WithCancel(c.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		var writes sync.WaitGroup
+		for range writesPerKey {
+			writes.Go(func() {
+				if err := client.Set(ctx, "k", []byte("abandoned")); !errors.Is(err, context.Canceled) {
+					c.Errorf("got %v, want a cancellation", err)
+				}
+			})
+		}
+		writes.Wait()
+		c.want(member, "k", "first")
+		c.ok(c.store(member).Set(c.within(time.Second), "k", []byte("next")))
+	})
+}
+
+func TestConcurrentSetsOfADistantClientSucceed(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink("client", transporttest.Any, 60*time.Millisecond)
+		var writes sync.WaitGroup
+		for i := range 200 {
+			writes.Go(func() {
+				if err := client.Set(c.Context(), "k", fmt.Append(nil, i)); err != nil {
+					c.Error(err)
+				}
+			})
+		}
+		writes.Wait()
+	})
+}
