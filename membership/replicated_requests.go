@@ -14,7 +14,7 @@ import (
 type ReplicatedRequestStats struct {
 	// Store is the name of the store.
 	Store string
-	// Op is "get", "set", "put", "clear", "delete", "keys", "export" or "import".
+	// Op is "get", "get-entry", "set", "put", "extend", "clear", "delete", "keys", "export" or "import".
 	Op string
 	// Results holds the number of requests by their result: "ok", "invalid" for a limit or a version, "overloaded",
 	// "canceled" or "unavailable".

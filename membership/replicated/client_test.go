@@ -353,10 +353,11 @@ func TestImportRestoresAnExport(t *testing.T) {
 
 		// Any deadline must fit in an export.
 		c.ok(s.SetUntil(ctx, entry.Key, nil, soon.AddDate(20_000, 0, 0)))
-		wantExport(Entry{entry.Key, []Value{{[]byte{}, time.Date(9999, 12, 31, 23, 59, 59, 999e6, time.UTC)}}})
+		wantExport(Entry{entry.Key, []Value{{Data: []byte{}}}})
 
-		half := Value{Data: make([]byte, MaxSize/2+1)}
-		for _, values := range [][]Value{nil, {half, half}, make([]Value, MaxSiblings+1)} {
+		big := make([]byte, MaxSize+1)
+		tooLarge := slices.Repeat([]Value{{Data: big[1:]}}, maxImportSize/MaxSize+1)
+		for _, values := range [][]Value{nil, {{Data: big}}, tooLarge, make([]Value, maxImportValues+1)} {
 			if _, err := s.Import(ctx, Entry{"big", values}, false); !errors.Is(err, ErrLimit) {
 				c.Errorf("%d values: got %v, want ErrLimit", len(values), err)
 			}

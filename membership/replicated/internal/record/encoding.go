@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -8,8 +9,11 @@ import (
 
 var errInvalid = errors.New("invalid record")
 
-// hasDeadline is added to the length of a value that has a deadline. No value is that long.
-const hasDeadline = 1 << 27
+// These are added to the length of a value that has a deadline, and an earlier confirmed one. No value is that long.
+const (
+	hasDeadline  = 1 << 27
+	hasConfirmed = 1 << 28
+)
 
 // usualHeaderLen is enough for a cell without its value, unless its numbers are very large. It leaves room
 // for the checksum that a store appends.
@@ -46,12 +50,18 @@ func appendCell(data []byte, c Cell) []byte {
 	if c.Deadline != 0 {
 		size += hasDeadline
 	}
+	if c.Confirmed != 0 {
+		size += hasConfirmed
+	}
 	data = binary.BigEndian.AppendUint64(data, c.Actor.Nonce)
 	for _, n := range [...]uint64{c.Actor.Slot, c.Actor.Branch, c.Count, c.Stamp, size} {
 		data = binary.AppendUvarint(data, n)
 	}
 	if c.Deadline != 0 {
 		data = binary.AppendUvarint(data, c.Deadline)
+	}
+	if c.Confirmed != 0 {
+		data = binary.AppendUvarint(data, c.Confirmed)
 	}
 	return append(data, c.Value...)
 }
@@ -61,6 +71,7 @@ type Summary struct {
 	Values, Bytes int    // the number of its values, and their total length
 	LastStamp     uint64 // the highest stamp of a cell
 	FirstDeadline uint64 // the earliest deadline of a value, or math.MaxUint64
+	LastDeadline  uint64 // the latest one, math.MaxUint64 if a value has none, or 0 without values
 
 	oldestTombstone uint64 // the lowest stamp of one
 }
@@ -82,6 +93,7 @@ func Summarize(data []byte) (Summary, error) {
 		}
 		if c.Value != nil {
 			s.Values, s.Bytes = s.Values+1, s.Bytes+len(c.Value)
+			s.LastDeadline = max(s.LastDeadline, cmp.Or(c.Deadline, math.MaxUint64))
 		} else {
 			s.oldestTombstone = min(s.oldestTombstone, c.Stamp)
 		}
@@ -101,9 +113,18 @@ func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 			return c, nil, false
 		}
 	}
+	confirmed := size > hasDeadline+hasConfirmed
+	if confirmed {
+		size -= hasConfirmed
+	}
 	if size > hasDeadline {
 		size -= hasDeadline
 		if c.Deadline, data, ok = parseNumber(data); !ok || c.Deadline == 0 {
+			return c, nil, false
+		}
+	}
+	if confirmed {
+		if c.Confirmed, data, ok = parseNumber(data); !ok || c.Confirmed == 0 || c.Confirmed >= c.Deadline {
 			return c, nil, false
 		}
 	}

@@ -21,6 +21,9 @@ type Cell struct {
 	// Deadline is the time at which the value expires, in milliseconds since 1970. It is 0 for a value
 	// that never does, and for a tombstone.
 	Deadline uint64
+	// Confirmed is 0, unless an extension has raised Deadline and is not known to have succeeded. It is then the
+	// earlier deadline; see [Cell.ConfirmedDeadline].
+	Confirmed uint64
 }
 
 // Expired reports whether c has a value whose deadline is not after now.
@@ -52,7 +55,8 @@ func (r *Record) Merge(data []byte) error {
 	return nil
 }
 
-// add merges a cell into r. The higher count wins, and then the tombstone.
+// add merges a cell into r. The higher count wins, and then the tombstone. The deadlines of one value merge by
+// their maximum.
 func (r *Record) add(c Cell) {
 	i, found := r.find(c.Actor)
 	if !found {
@@ -61,8 +65,11 @@ func (r *Record) add(c Cell) {
 	}
 	own := &(*r)[i]
 	own.Stamp = max(own.Stamp, c.Stamp)
-	if c.Count > own.Count || c.Count == own.Count && c.Value == nil {
-		own.Count, own.Value, own.Deadline = c.Count, c.Value, c.Deadline
+	switch {
+	case c.Count > own.Count, c.Count == own.Count && c.Value == nil:
+		own.Count, own.Value, own.Deadline, own.Confirmed = c.Count, c.Value, c.Deadline, c.Confirmed
+	case c.Count == own.Count && own.Value != nil:
+		own.raiseDeadlines(c.Deadline, c.ConfirmedDeadline())
 	}
 }
 

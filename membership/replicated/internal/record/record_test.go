@@ -25,6 +25,10 @@ func draw(rng *rand.Rand) []byte {
 		c := record.Cell{Dot: record.Dot{Actor: record.Actor{Nonce: nonce}, Count: rng.Uint64N(3)}, Stamp: rng.Uint64N(3)}
 		if rng.IntN(2) == 0 {
 			c.Value, c.Deadline = make([]byte, c.Count), 1000*c.Count
+			if c.Deadline != 0 { // extensions have moved it
+				c.Deadline += rng.Uint64N(3)
+				c.Confirmed = (c.Deadline - 1 - rng.Uint64N(3)) * rng.Uint64N(2)
+			}
 		}
 		if rng.IntN(3) > 0 {
 			r = append(r, c)
@@ -58,6 +62,8 @@ func FuzzMerge(f *testing.F) {
 	f.Add([]byte(cell[:8] + "\x80\x00" + cell[9:])) // a padded number
 	f.Add([]byte(cell[:12] + "\x00"))               // a tombstone
 	f.Add(record.Record{{Value: []byte("milk"), Deadline: 1}}.Encode())
+	f.Add(record.Record{{Value: []byte("milk"), Deadline: 2, Confirmed: 1}}.Encode())
+	f.Add(record.Record{{Value: []byte("milk"), Deadline: 2, Confirmed: 2}}.Encode()) // a second form of one deadline
 
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var r record.Record

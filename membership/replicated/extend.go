@@ -1,0 +1,172 @@
+package replicated
+
+// This file moves the deadlines of a key's values (rule 20).
+//
+// An expiry deletes the same dot that an extension changes, and a deletion wins every merge. So an extension may
+// succeed only if no expiry can follow it. An expiry reads a quorum after the deadline, so a quorum that stores the
+// new deadline before the old one excludes it. But the old one may itself stem from an extension that came too
+// late, and whose expiry is still in flight. Therefore a value also has a confirmed deadline, which an extension
+// raises only after it has succeeded, and which the next one must precede.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
+)
+
+var (
+	errNoAmendments = errors.New("deadlines cannot move until every member runs a version with format 3 of the store")
+	errTooLate      = errors.New("too few replicas have stored the new deadline before the old one had passed on their clocks")
+
+	// errUnsettled is the result of an attempt that needs a repair or an expiry first.
+	errUnsettled = errors.New("the replicas differ, or a value may have expired")
+)
+
+// An extension is one call of [Store.Extend].
+type extension struct {
+	*member
+	key      string
+	deadline uint64
+	clock    *clockCheck
+	found    bool
+}
+
+// extend gives the values of a key at least the given deadline, and reports whether it has any.
+func (m *member) extend(ctx context.Context, key string, deadline uint64, clock *clockCheck) (found bool, _ error) {
+	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
+	l, failures := newLimit(ctx), 0
+	err := m.inStore(l, func(v *activeView) error {
+		if !v.Upgraded() {
+			return errNoAmendments
+		}
+		err := x.attempt(l, v, failures > 0)
+		if err != errUnsettled && err != errTooLate {
+			return err
+		}
+
+		// The first failures are those of a race. Later ones last until a replica returns, or a deadline passes.
+		if failures++; failures > 3 && (!sleep(ctx, retryPause) || l.err() != nil) {
+			return fmt.Errorf("%w: %w", err, l.err())
+		}
+		if err == errTooLate {
+			err = x.reconcile(l, v)
+		}
+		if err == nil || err == errUnsettled {
+			return errAgain
+		}
+		return err
+	})
+	return x.found && err == nil, err
+}
+
+// attempt reads the key, and raises its deadlines. Unless thorough is set, it moves no value across the network.
+func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
+	j := &job{member: x.member, key: x.key, outlines: !thorough}
+	if err := j.begin(0); err != nil {
+		return err
+	}
+	defer j.end()
+	stored, g := v.Locate(x.key)
+	if _, err := v.admit(l, g, mergesOf); err != nil {
+		return err
+	}
+
+	var r reading
+	var err error
+	if thorough {
+		r, err = j.readSettled(l, v, false)
+	} else {
+		r, err = j.read(l, v, g, stored, false)
+	}
+	if err != nil {
+		return err
+	}
+	if err := x.clock.verify(l, x.member, v, stored); err != nil {
+		return err
+	}
+
+	cells, before := r.record.Raised(x.deadline, v.Number)
+	x.found = len(cells) > 0
+	switch {
+	case !thorough && (r.hasExpired(r.now) || !r.agreed && !x.found):
+		return errUnsettled
+	case before == 0 && (r.agreed || thorough):
+		return nil // a quorum has the values, and none expires too early
+	}
+	return x.raise(l, v, stored, cells, before)
+}
+
+// raise stores the new deadline of some cells on a quorum, before the given time unless that is 0.
+func (x *extension) raise(l limit, v *activeView, stored []byte, cells record.Record, before uint64) error {
+	r := x.startMerge(v, v.ReplicasOf(stored), disk.Amend(stored, record.Raise, cells))
+	defer r.close()
+	if err := r.awaitQuorum(l); err != nil {
+		return err
+	}
+
+	// A replica reads its clock after its commit, so any later read shows the new deadline.
+	inTime := func(from views.Replica) bool {
+		return amended(r, from) && (before == 0 || r.answers.of(from).now < before)
+	}
+	if !r.g.MetBy(inTime) {
+		_ = r.linger(l, clockPatience, func(from views.Replica) bool { // a round without accept has no error
+			return !r.g.MetBy(inTime) && !v.peers[from].merges.failing.Load()
+		})
+	}
+	if !r.g.MetBy(inTime) {
+		return errTooLate
+	}
+
+	if before != 0 {
+		x.load.jobs.Add(1)
+		go x.confirm(disk.Amend(stored, record.Confirm, cells))
+	}
+	return nil
+}
+
+// confirm stores that the extension has succeeded, and ends a job. The value lives without that too, but after
+// its confirmed deadline an extension would need all replicas.
+func (x *extension) confirm(op disk.Operation) {
+	defer x.load.jobs.Add(-1)
+	l := newLimit(x.life)
+	_ = x.inStore(l, func(v *activeView) error {
+		r := x.startMerge(v, v.ReplicasOf(op.Key), op)
+		defer r.close()
+		return r.awaitQuorum(l)
+	})
+}
+
+// reconcile gives all replicas the merge of their records. If all have answered, it confirms the deadlines that they share.
+func (x *extension) reconcile(l limit, v *activeView) error {
+	j := &job{member: x.member, key: x.key}
+	if err := j.begin(0); err != nil {
+		return err
+	}
+	defer j.end()
+	stored, g := v.Locate(x.key)
+	r, err := j.readFromAll(l, v, g, stored)
+	defer r.close()
+	if err != nil {
+		return err
+	}
+
+	merged, err := mergeReplies(r)
+	if err != nil || len(merged.disputed) > 0 {
+		return err // the next read settles a dispute
+	}
+	replicas := make([]record.Record, len(r.answers)) // one that has not answered shares no deadline
+	for i, a := range r.answers {
+		if err := replicas[i].Merge(a.reply.Record); err != nil {
+			return err
+		}
+	}
+	merged.record.ConfirmCommon(replicas, v.Number)
+
+	repair := x.startMerge(v, g, disk.Operation{Key: stored, Record: merged.record.Encode()})
+	defer repair.close()
+	return repair.awaitQuorum(l)
+}
