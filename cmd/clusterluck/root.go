@@ -67,7 +67,7 @@ func newRoot(e *app.Env) *cobra.Command {
 		SuggestionsMinimumDistance: 2,
 	}
 	root.SetVersionTemplate("clusterluck {{.Version}}\n")
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return cli.Usagef("%w%s", err, dashAdvice(cmd)) })
 	e.AddFlags(root.PersistentFlags())
 	root.SetHelpFunc(help)
 	addCommands(e, root)
@@ -98,8 +98,16 @@ func explainArgs(cmd *cobra.Command) {
 		if len(args) > 0 {
 			got = fmt.Sprintf("%q", args)
 		}
-		return cli.Usagef("got %s, want %s", got, strings.TrimSuffix(cmd.UseLine(), " [flags]"))
+		return cli.Usagef("got %s, want %s%s", got, strings.TrimSuffix(cmd.UseLine(), " [flags]"), dashAdvice(cmd))
 	}
+}
+
+// dashAdvice returns the remedy for a key or a value that was taken for a flag, if that can have happened to cmd.
+func dashAdvice(cmd *cobra.Command) string {
+	if !strings.Contains(cmd.Use, "KEY") || cmd.ArgsLenAtDash() >= 0 {
+		return ""
+	}
+	return "; if a key or a value begins with a dash, put -- before it, and after the flags"
 }
 
 func newVersionCommand(e *app.Env) *cobra.Command {

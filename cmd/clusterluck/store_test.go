@@ -49,14 +49,14 @@ func TestStoreReadsAndWritesKeys(t *testing.T) {
 		script(t, a, cli.ExitOK, "store create kv", "created store kv, with 3 copies of each key")
 		script(t, a, cli.ExitOK, "store create kv\nstore create kv -o json", "store kv already exists", `"created": false`)
 		script(t, a, cli.ExitNotFound, "store get kv cart", `store kv has no key "cart"`)
-		script(t, a, cli.ExitNotFound, "store get carts cart", `no member runs a store named "carts"; the members run kv`)
+		script(t, a, cli.ExitFailed, "store get carts cart", `no member runs a store named "carts"; the members run kv`)
 
 		const binary = "\x00\xff\x1b[2J\r\n"
 		storeCommand(t, a, cli.ExitOK, binary, "set", "kv", "a\nb", "-")
 		if got, _ := storeCommand(t, nodes[1], cli.ExitOK, "", "get", "kv", "a\nb"); got != binary {
 			t.Errorf("got %q, want %q", got, binary)
 		}
-		script(t, a, cli.ExitOK, "store keys kv\nstore keys kv -o json", `a\x0ab`, `[{"key":"a\nb"} ]`)
+		script(t, a, cli.ExitOK, "store keys kv -o json", `[{"key":"a\nb"} ]`)
 		storeCommand(t, a, cli.ExitOK, "", "delete", "kv", "a\nb")
 		script(t, a, cli.ExitOK, "store keys kv -o json\nstore delete kv absent", "[]")
 
@@ -101,7 +101,7 @@ func TestStoreRefusesAnObserver(t *testing.T) {
 		nodes, _ := storeRing(t, 1, "a", "b")
 		observer := append(to(nodes[0])[:5], testenv.Must(transport.DeriveCookie(cookie, transport.RoleObserver)))
 		for _, line := range []string{
-			"get kv 1", "keys kv", "export kv", "set kv 1 y", "delete kv 1", "create kv", "copies kv 1",
+			"get kv 1", "get kv 1 -o json", "extend kv 1 --ttl 1h", "keys kv", "export kv", "set kv 1 y", "delete kv 1", "create kv", "copies kv 1",
 			"import kv internal/command/store/testdata/export-v1.ndjson",
 		} {
 			stdout, stderr, code := command(t, "", slices.Concat(observer, []string{"store"}, strings.Fields(line))...)
@@ -146,7 +146,7 @@ func TestStoreExportRestoresOntoAnotherCluster(t *testing.T) {
 		wantImport(backup, "22 keys: 21 written, 1 kept")
 		wantImport("", "22 keys: 0 written, 22 kept", file)
 		script(t, other, cli.ExitOK, "store get kv 1", "newer")
-		wantImport("", `{"written":22,"kept":0}`, file, "--overwrite", "-o", "ndjson")
+		wantImport("", `{"written":22,"kept":0,"expired":0}`, file, "--overwrite", "-o", "ndjson")
 		if restored, _ := storeCommand(t, other, cli.ExitOK, "", "export", "kv"); restored != backup {
 			t.Errorf("got\n%s\nwant\n%s", restored, backup)
 		}

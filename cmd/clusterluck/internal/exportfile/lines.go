@@ -2,8 +2,11 @@ package exportfile
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -68,30 +71,39 @@ func Read[T any](r io.Reader, maxLine int, parse func(Line) (T, error), visit fu
 	return cut, nil
 }
 
-// Decode decodes the JSON object of a line into the struct that v points to. If configure is not nil, it sets
-// options of the decoder. The error is [io.ErrUnexpectedEOF] if the JSON ends early.
-func Decode(text string, v any, configure func(*json.Decoder)) error {
-	d := json.NewDecoder(strings.NewReader(text))
-	if configure != nil {
-		configure(d)
+// Decode decodes the JSON object of a line into the struct that v points to. It refuses a repeated member and an
+// unpaired surrogate, either of which would change the data silently. If strict is set, it refuses unknown members
+// too. The error is [io.ErrUnexpectedEOF] if the JSON ends early.
+func Decode(text string, v any, strict bool) error {
+	// The other options stay those of package json, which has read the exports of earlier releases.
+	options := jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
+		jsonv2.RejectUnknownMembers(strict))
+	d := jsontext.NewDecoder(bytes.NewBufferString(text), options)
+	value, err := d.ReadValue()
+	if err == nil {
+		err = jsonv2.Unmarshal(value, v, options)
 	}
-	err := d.Decode(v)
 
 	var mismatch *json.UnmarshalTypeError
 	var corrupt base64.CorruptInputError
+	var syntax *jsontext.SyntacticError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return err
+		return io.ErrUnexpectedEOF
+	case err != nil && !utf8.ValidString(text):
+		return errors.New("invalid UTF-8: save the file as UTF-8")
 	case errors.As(err, &corrupt): // it is also a mismatch
 		return fmt.Errorf("invalid JSON: %w", corrupt)
 	case errors.As(err, &mismatch):
 		return memberError(mismatch)
+	case errors.As(err, &syntax) && syntax.Err == jsontext.ErrDuplicateName:
+		return fmt.Errorf("the member %s appears twice", textfile.Excerpt(syntax.JSONPointer.LastToken()))
+	case errors.As(err, &syntax):
+		return fmt.Errorf("invalid JSON: %w", syntax.Err)
 	case err != nil:
 		return fmt.Errorf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	case d.InputOffset() < int64(len(text)):
 		return fmt.Errorf("unexpected %s after the JSON object", textfile.Excerpt(text[d.InputOffset():]))
-	case !utf8.ValidString(text): // package json has replaced the bytes
-		return errors.New("invalid UTF-8: save the file as UTF-8")
 	}
 	return nil
 }

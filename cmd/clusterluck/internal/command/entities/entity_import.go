@@ -26,8 +26,9 @@ until the import ends; if the export has messages for it, it is paused as with -
 A kind that was paused before stays paused.
 
 import checks a file before it writes anything, and exits 2 if it is truncated, malformed or of
-another kind. In a pipe, it finds such a fault only after writing the states before it. If a state
-is refused, import lists its line, continues with the others, and exits 1.`,
+another kind, or has two different states of one key. In a pipe, it finds such a fault only after
+writing the states before it. If a state is refused, import lists its line, continues with the
+others, and exits 1.`,
 		Example: "  clusterluck entity import --all backup.ndjson\n  gunzip -c carts.ndjson.gz | clusterluck entity import cart",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			paths, err := im.target.parse(args)

@@ -46,7 +46,7 @@ func export(ctx context.Context, e *app.Env, t target) error {
 		keys++
 		progress.show(func() string { return "exported " + cli.Count(keys, "key") + " so far" })
 		if err := entry.Check(); err != nil {
-			e.Note("key %s was exported, but an import will refuse it until you remove some of its values: %v", textfile.Excerpt(entry.Key), err)
+			return cli.Errorf(cli.ExitFailed, "no import could restore key %s: %v; store set replaces its values", textfile.Excerpt(entry.Key), err)
 		}
 		return cli.NDJSON.WriteJSON(w, newKeyLine(entry))
 	})

@@ -8,7 +8,6 @@ package store
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,8 +25,8 @@ const (
 	// exportVersion is the version of the format.
 	exportVersion = 1
 
-	// maxLine limits a line. It holds any key within the store's limits, although an escape takes six bytes.
-	maxLine = 8 << 20
+	// maxLine limits a line. It holds any key that racing writes can leave, although an escape takes six bytes.
+	maxLine = 6*2*replicated.MaxCopies*replicated.MaxSize + 4<<20
 )
 
 // A header is the first line of an export.
@@ -149,7 +148,7 @@ func (x *exportReader) parse(line exportfile.Line) (exportedKey, error) {
 		Values []jsonValue `json:"values"`
 		Total  *int        `json:"total"`
 	}
-	if err := exportfile.Decode(line.Text, &fields, (*json.Decoder).DisallowUnknownFields); err != nil {
+	if err := exportfile.Decode(line.Text, &fields, true); err != nil {
 		return exportedKey{}, err
 	}
 	hasKey := fields.Key != nil || fields.Bytes != nil
@@ -174,7 +173,7 @@ func (x *exportReader) parse(line exportfile.Line) (exportedKey, error) {
 // parseHeader ignores unknown members, so that it can tell the version of a later format.
 func parseHeader(text string) error {
 	var h header
-	switch err := exportfile.Decode(text, &h, nil); {
+	switch err := exportfile.Decode(text, &h, false); {
 	case err != nil:
 		return err
 	case h.Version < 1:
@@ -210,10 +209,5 @@ func (l keyLine) entry() (replicated.Entry, error) {
 		}
 		entry.Values = append(entry.Values, v)
 	}
-
-	err := entry.Check()
-	if err != nil && len(entry.Values) > 1 && len(entry.Key) <= replicated.MaxKeyLen {
-		err = fmt.Errorf("%w; racing writes can cause that, so merge or remove some of the values on this line", err)
-	}
-	return entry, err
+	return entry, entry.Check()
 }

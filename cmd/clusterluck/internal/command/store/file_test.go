@@ -64,7 +64,7 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 
 func TestLargestKeyFitsInALine(t *testing.T) {
 	entry := replicated.Entry{Key: strings.Repeat("\x00", replicated.MaxKeyLen-1) + "\xff"}
-	for range replicated.MaxSiblings {
+	for range testenv.Size(2, 2*replicated.MaxCopies, 2*replicated.MaxCopies) * replicated.MaxSiblings { // racing writes exceed the limits
 		data := make([]byte, replicated.MaxSize/replicated.MaxSiblings) // each takes an escape
 		entry.Values = append(entry.Values, replicated.Value{Data: data, Deadline: time.Unix(1, 1e6).UTC()})
 	}
@@ -75,7 +75,7 @@ func TestLargestKeyFitsInALine(t *testing.T) {
 
 func TestFaultsNameTheirLine(t *testing.T) {
 	const head, tail = `{"store_export":1}` + "\n", "\n" + `{"total":1}`
-	big := strings.Repeat("x", replicated.MaxSize/2+1)
+	big := strings.Repeat("x", replicated.MaxSize+1)
 	value := func(members string) string { return head + `{"key":"k","values":[{` + members + `}]}` + tail }
 	for _, tt := range []struct{ text, want string }{
 		{`{"key":"k","state":1,"export":1}`, `line 1: missing "store_export"`},
@@ -98,15 +98,23 @@ func TestFaultsNameTheirLine(t *testing.T) {
 		{value(`"value_base64":"?"`), "line 2: invalid JSON"},
 		{value(`"value":"","dedline":"2030-01-02T03:04:05Z"`), `line 2: invalid JSON: unknown field "dedline"`},
 		{value(`"value":"","deadline":"2030-01-02 03:04"`), `line 2: key "k": got the deadline "2030-01-02 03:04"`},
-		{value(fmt.Sprintf(`"value":%q},{"value":%[1]q`, big)), `line 2: key "k": limit exceeded: the values have`},
-		{value(fmt.Sprintf(`"value":%q},{"value":%[1]q`, big)), "merge or remove some of the values on this line"},
-		{value(strings.Repeat(`"value":""},{`, replicated.MaxSiblings) + `"value":""`), "merge or remove some of the values on this line"},
-		{value(`"value":"` + strings.Repeat("x", maxLine) + `"`), "line 2: the line exceeds 8 MiB"},
+		{value(fmt.Sprintf(`"value":%q`, big)), `line 2: key "k": limit exceeded: the value has`},
+		{value(`"value":"a","value":"b"`), `line 2: the member "value" appears twice`},
+		{value(`"value":"a","Value":"b"`), `line 2: invalid JSON: duplicate`},
+		{value(`"value":"caf\udce9"`), "line 2: invalid JSON: invalid surrogate pair"},
+		{head + `{"key":"\ud83d","values":[{"value":""}]}` + tail, "line 2: invalid JSON: invalid surrogate pair"},
 	} {
 		_, err := entriesOf(tt.text)
 		if cli.Code(err) != cli.ExitUsage || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%.90q: got %v, want %s", tt.text, err, tt.want)
 		}
+	}
+}
+
+func TestLongLineIsRefused(t *testing.T) {
+	_, err := new(exportReader).parse(exportfile.Line{Number: 1, Text: "{", Size: maxLine + 1})
+	if err == nil || !strings.Contains(err.Error(), "the line exceeds 88 MiB") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,9 +23,10 @@ import (
 )
 
 const (
-	// An import has at most this many keys in flight, whose lines have at most maxLine bytes together. The
+	// An import has at most this many keys in flight, whose lines have at most importBytes together. The
 	// replicas write them in shared commits.
 	importWindow = 256
+	importBytes  = 8 << 20
 
 	// overloadPause is the time after which an import repeats a key that an overloaded store has refused.
 	overloadPause = 100 * time.Millisecond
@@ -33,10 +35,17 @@ const (
 // importCounts is the result of an import.
 type importCounts struct {
 	Written int `json:"written"`
-	Kept    int `json:"kept"` // the key existed
+	Kept    int `json:"kept"`    // the key existed
+	Expired int `json:"expired"` // all of its values had expired
 }
 
-func (c importCounts) String() string { return fmt.Sprintf("%d written, %d kept", c.Written, c.Kept) }
+func (c importCounts) String() string {
+	text := fmt.Sprintf("%d written, %d kept", c.Written, c.Kept)
+	if c.Expired > 0 {
+		text += fmt.Sprintf(", %d expired", c.Expired)
+	}
+	return text
+}
 
 // An importer is one run of store import.
 type importer struct {
@@ -44,8 +53,8 @@ type importer struct {
 	format    cli.Format
 	overwrite bool
 
-	total         int // keys in the export
-	written, kept atomic.Int64
+	total                  int // keys in the export
+	written, kept, expired atomic.Int64
 }
 
 func newImportCommand(e *app.Env) *cobra.Command {
@@ -56,10 +65,10 @@ func newImportCommand(e *app.Env) *cobra.Command {
 		Long: `import reads the output of store export from FILE, or from standard input if FILE is - or absent.
 The store must exist, and may have another name, size or cluster. import writes only the keys that
 are absent, unless --overwrite is given, so it can be run again after an interruption. Keys that the
-export lacks stay. Values keep their deadlines, so those that have passed have expired.
+export lacks stay. Values keep their deadlines, and a key whose values have all expired counts as expired.
 
 import checks the whole export before it writes anything, and exits 2 if that is truncated or
-malformed, or exceeds the limits of a key. It keeps a pipe in a temporary file meanwhile.`,
+malformed, or has a key twice. It keeps a pipe in a temporary file meanwhile.`,
 		Example: "  clusterluck store import kv kv.ndjson\n  gunzip -c kv.ndjson.gz | clusterluck store import kv",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -97,7 +106,11 @@ func (im *importer) run(ctx context.Context, name, path string) error {
 // check reads a whole export, and counts its keys.
 func (im *importer) check(r io.Reader) error {
 	progress := newProgress(im.env)
-	return readExport(r, func(exportedKey) error {
+	var seen exportfile.Seen
+	return readExport(r, func(k exportedKey) error {
+		if earlier, _ := seen.Add(k.Key, k.line, 0); earlier != 0 {
+			return cli.Usagef("line %d: key %s is also on line %d; remove one of them", k.line, textfile.Excerpt(k.Key), earlier)
+		}
 		im.total++
 		progress.show(func() string { return "checked " + cli.Count(im.total, "key") + " so far" })
 		return nil
@@ -108,10 +121,10 @@ func (im *importer) check(r io.Reader) error {
 func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.Source) error {
 	// A write that is canceled may still take effect, so a failure lets those in flight finish.
 	writes, failed := errgroup.WithContext(ctx)
-	window := semaphore.NewWeighted(maxLine)
+	window := semaphore.NewWeighted(importBytes)
 	progress := newProgress(im.env)
 	err := readExport(source.Reader(failed), func(k exportedKey) error {
-		weight := int64(max(k.size, maxLine/importWindow))
+		weight := int64(min(max(k.size, importBytes/importWindow), importBytes))
 		if err := window.Acquire(failed, weight); err != nil {
 			return err
 		}
@@ -129,13 +142,10 @@ func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.S
 // write imports one key. It waits up to requestTimeout for an overloaded store.
 func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
 	for giveUp := time.Now().Add(requestTimeout); ; {
-		written, err := t.Import(ctx, k.Entry, im.overwrite)
+		count, err := im.attempt(ctx, t, k.Entry)
 		switch {
-		case err == nil && written:
-			im.written.Add(1)
-			return nil
 		case err == nil:
-			im.kept.Add(1)
+			count.Add(1)
 			return nil
 		case !errors.Is(err, replicated.ErrOverloaded) || time.Now().After(giveUp):
 			return fmt.Errorf("line %d: key %s: %w", k.line, textfile.Excerpt(k.Key), err)
@@ -146,8 +156,28 @@ func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
 	}
 }
 
+// attempt imports one key, and returns the count of its outcome.
+func (im *importer) attempt(ctx context.Context, t target, entry replicated.Entry) (*atomic.Int64, error) {
+	written, err := t.Import(ctx, entry, im.overwrite)
+	switch {
+	case err != nil || written:
+		return &im.written, err
+	case im.overwrite:
+		return &im.expired, nil
+	case slices.ContainsFunc(entry.Values, func(v replicated.Value) bool { return v.Deadline.IsZero() }):
+		return &im.kept, nil
+	}
+
+	// The store's clock decides, and this machine's may differ.
+	values, _, err := t.Get(ctx, entry.Key)
+	if len(values) > 0 {
+		return &im.kept, nil
+	}
+	return &im.expired, err
+}
+
 func (im *importer) counts() importCounts {
-	return importCounts{int(im.written.Load()), int(im.kept.Load())}
+	return importCounts{int(im.written.Load()), int(im.kept.Load()), int(im.expired.Load())}
 }
 
 func (im *importer) writeCounts(w io.Writer) error {

@@ -4,9 +4,9 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"strings"
 	"time"
 
@@ -18,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership/replicated"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 // A keyResult is the JSON output of the commands for one key.
@@ -25,7 +26,7 @@ type keyResult struct {
 	Store string `json:"store"`
 	exportfile.Key
 	Values   []jsonValue `json:"values,omitempty"`  // of get
-	Deadline time.Time   `json:"deadline,omitzero"` // of set
+	Deadline time.Time   `json:"deadline,omitzero"` // of set and extend
 }
 
 func silent(io.Writer) error { return nil }
@@ -36,7 +37,8 @@ func newSetCommand(e *app.Env) *cobra.Command {
 		Use:   "set NAME KEY VALUE",
 		Short: "replace the values of a key",
 		Long: `set replaces all values of the key with VALUE, or with the bytes of standard input if VALUE is -.
-If it exits 3, 6 or 7, the write may still take effect.`,
+If it exits 3, 6 or 7, the write may still take effect. Put -- before a key or a value that begins
+with a dash, and after the flags.`,
 		Example: "  clusterluck store set kv cart milk\n  clusterluck store set kv session:42 - --ttl 30m < session.json",
 		Args:    cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,16 +88,17 @@ func newGetCommand(e *app.Env) *cobra.Command {
 		Use:   "get NAME KEY",
 		Short: "print the value of a key",
 		Long: `get prints the key's value byte for byte. Only on a terminal does it escape control characters, and
-end the last line. It exits 5 if the key is absent.
+end the last line. It exits 5 only if the key is absent.
 
 Concurrent writes leave several values, called siblings. get then prints the first, reports the
-others on standard error, and exits 6. With -o json it prints all of them, and exits 0.`,
+others on standard error, and exits 6. With -o json it prints all of them with their deadlines, and
+exits 0.`,
 		Example: "  clusterluck store get kv cart\n  clusterluck store get kv cart -o json",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askOnce(cmd.Context(), e, args[0], func(ctx context.Context, t target) error {
+			return cli.OnlyAbsent(askOnce(cmd.Context(), e, args[0], func(ctx context.Context, t target) error {
 				return get(ctx, e, t, args[1], *format)
-			})
+			}))
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
@@ -103,25 +106,45 @@ others on standard error, and exits 6. With -o json it prints all of them, and e
 }
 
 func get(ctx context.Context, e *app.Env, t target, key string, format cli.Format) error {
-	values, _, err := t.Get(ctx, key)
+	values, err := readValues(ctx, e, t, key, format)
 	if err != nil {
 		return err
 	}
 	if len(values) == 0 {
-		return cli.Errorf(cli.ExitNotFound, "store %s has no key %s", cli.Line(t.name), textfile.Excerpt(key))
+		return t.absent(key)
 	}
 
 	result := keyResult{Store: t.name, Key: exportfile.NewKey(key)}
 	for _, value := range values {
-		result.Values = append(result.Values, newJSONValue(replicated.Value{Data: value}))
+		result.Values = append(result.Values, newJSONValue(value))
 	}
 	return format.Answer(e.Stdout, result, func(w io.Writer) error {
-		if err := writeValue(w, values[0]); err != nil || len(values) == 1 {
+		if err := writeValue(w, values[0].Data); err != nil || len(values) == 1 {
 			return err
 		}
 		return cli.Errorf(cli.ExitDegraded, "key %s has %d values from concurrent writes, and this was the first: -o json shows all, and store set replaces them",
 			textfile.Excerpt(key), len(values))
 	})
+}
+
+// readValues returns the values of a key, with their deadlines if the format shows those.
+func readValues(ctx context.Context, e *app.Env, t target, key string, format cli.Format) (values []replicated.Value, _ error) {
+	if format != cli.Table {
+		entry, _, err := t.GetEntry(ctx, key)
+		if !errors.Is(err, transport.ErrNoHandler) {
+			return entry.Values, err
+		}
+		e.Note("node %s must be upgraded to report deadlines, so the output omits them", cli.Safe(t.member.Node))
+	}
+	all, _, err := t.Get(ctx, key)
+	for _, data := range all {
+		values = append(values, replicated.Value{Data: data})
+	}
+	return values, err
+}
+
+func (t target) absent(key string) error {
+	return cli.Absentf("store %s has no key %s", cli.Line(t.name), textfile.Excerpt(key))
 }
 
 // writeValue writes a value unchanged, unless that would let it control a terminal.
@@ -136,6 +159,37 @@ func writeValue(w io.Writer, value []byte) error {
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+func newExtendCommand(e *app.Env) *cobra.Command {
+	format, ttl := new(cli.Format), time.Duration(0)
+	cmd := &cobra.Command{
+		Use:   "extend NAME KEY --ttl DURATION",
+		Short: "move the deadline of a key's values",
+		Long: `extend lets the key's values live for at least --ttl from now. It shortens no deadline and writes no
+value, so it never undoes a set or a delete. It exits 5 only if the key is absent, and is safe to repeat.`,
+		Example: "  clusterluck store extend kv session:42 --ttl 30m",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if ttl <= 0 {
+				return cli.Usagef("--ttl %v: want more than 0", ttl)
+			}
+			return cli.OnlyAbsent(askOnce(cmd.Context(), e, args[0], func(ctx context.Context, t target) error {
+				result := keyResult{Store: t.name, Key: exportfile.NewKey(args[1]), Deadline: e.Now().Add(ttl).UTC()}
+				switch found, err := t.Extend(ctx, args[1], result.Deadline); {
+				case err != nil:
+					return err
+				case !found:
+					return t.absent(args[1])
+				}
+				return format.Answer(e.Stdout, result, silent)
+			}))
+		},
+	}
+	format.Flag(cmd.Flags(), cli.Table)
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "least time until the values expire")
+	settings.Own(cmd.Flags(), "ttl")
+	return cmd
 }
 
 func newDeleteCommand(e *app.Env) *cobra.Command {
@@ -160,33 +214,34 @@ func newDeleteCommand(e *app.Env) *cobra.Command {
 }
 
 func newKeysCommand(e *app.Env) *cobra.Command {
-	format := new(cli.Format)
+	format, null := new(cli.Format), false
 	cmd := &cobra.Command{
 		Use:   "keys NAME",
 		Short: "list the keys that have a value",
-		Long: `keys prints one key on each line, in no particular order. It escapes backslashes and control
-characters, so use -o ndjson for keys that may have them. The list is not a snapshot, but has each key
-that exists throughout. --timeout limits only the connection, and only the exit code shows that the
-output is complete.`,
-		Example: "  clusterluck store keys kv\n  clusterluck store keys kv -o ndjson",
+		Long: `keys prints one key on each line, byte for byte and in no particular order. Only on a terminal does it
+escape them. Elsewhere it fails at a key with a line break, which needs -0 or -o ndjson. The list is
+not a snapshot, but has each key that exists throughout. --timeout limits only the connection, and
+only the exit code shows that the output is complete.`,
+		Example: "  clusterluck store keys kv\n  clusterluck store keys kv -0 | xargs -0 -n 1 clusterluck store delete kv --",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return ask(cmd.Context(), e, args[0], func(ctx context.Context, t target) error {
-				return listKeys(e.Stdout, t.Keys(ctx), *format)
+			list, err := format.NewKeyList(e.Stdout, null)
+			if err != nil {
+				return err
+			}
+			err = ask(cmd.Context(), e, args[0], func(ctx context.Context, t target) error {
+				return exportfile.PrintAll(e.Stdout, t.Keys(ctx), func(w io.Writer, key string) error {
+					return list.Add(w, exportfile.NewKey(key), key)
+				})
 			})
+			if err != nil {
+				return err
+			}
+			return list.Close(e.Stdout)
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
+	cmd.Flags().BoolVarP(&null, "null", "0", false, cli.NullUsage)
+	settings.Own(cmd.Flags(), "null")
 	return cmd
-}
-
-func listKeys(out io.Writer, keys iter.Seq2[string, error], format cli.Format) error {
-	list := format.NewList()
-	err := exportfile.PrintAll(out, keys, func(w io.Writer, key string) error {
-		return list.Add(w, exportfile.NewKey(key), cli.Escape(key))
-	})
-	if err != nil {
-		return err
-	}
-	return list.Close(out)
 }

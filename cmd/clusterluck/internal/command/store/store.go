@@ -29,15 +29,16 @@ func NewStoreCommand(e *app.Env) *cobra.Command {
 		Use:   "store",
 		Short: "create, read, write and back up a replicated store",
 		Long: `The store commands act on a replicated store that the members run, as with serve --store NAME.
-Keys and values are user data, so an observer's cookie can run none of them. They exit 5 if no
-member runs the store, and 6 if it is unavailable. status lists the stores.`,
+Keys and values are user data, so an observer's cookie can run none of them. They exit 6 if the
+store is unavailable, and 5 if no member runs it; get and extend keep 5 for an absent key, and exit 1.
+status lists the stores. Put -- before a key or a value that begins with a dash.`,
 		Example: "  clusterluck store create kv\n  clusterluck store set kv cart milk\n  clusterluck store get kv cart",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return cli.Usagef("missing subcommand: create, set, get, delete, keys, export, import, copies or accept-loss")
+			return cli.Usagef("missing subcommand: create, set, get, extend, delete, keys, export, import, copies or accept-loss")
 		},
 	}
-	cmd.AddCommand(newCreateCommand(e), newSetCommand(e), newGetCommand(e), newDeleteCommand(e), newKeysCommand(e),
+	cmd.AddCommand(newCreateCommand(e), newSetCommand(e), newGetCommand(e), newExtendCommand(e), newDeleteCommand(e), newKeysCommand(e),
 		newExportCommand(e), newImportCommand(e), newCopiesCommand(e), newAcceptLossCommand(e))
 	for _, sub := range cmd.Commands() {
 		sub.ValidArgsFunction = complete(e)
