@@ -15,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/rule"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 )
 
@@ -164,7 +165,9 @@ func (x *extension) reconcile(l limit, v *activeView) error {
 			return err
 		}
 	}
-	merged.record.ConfirmCommon(replicas, v.Number)
+	if rule.AllCopiesInView(v.Number, v.Synced) {
+		merged.record.ConfirmCommon(replicas, v.Number)
+	}
 
 	repair := x.startMerge(v, g, disk.Operation{Key: stored, Record: merged.record.Encode()})
 	defer repair.close()

@@ -49,6 +49,25 @@ func describe(entries []entity.Entry) (states []string) {
 	return states
 }
 
+func TestRepetitionsThatLoseDataAreRefused(t *testing.T) {
+	const first = `{"key":"k","kind":"cart","state":{"a":1,"b":2}}` + "\n"
+	for second, want := range map[string]string{
+		`{"key":"k","kind":"cart","state":{"a": 1, "b": 2}}`: "",
+		`{"key":"k","kind":"cart","message":"AQ=="}`:         "",
+		`{"key":"k","kind":"order","state":1}`:               "",
+		`{"key":"k","kind":"cart","state":1}`:                `line 2: key "k": line 1 has another state`,
+		`{"key":"k","kind":"cart","state":1,"ids":"AQ=="}`:   `line 2: key "k": line 1 has another state`,
+		`{"key":"a","key":"b","state":1}`:                    `line 2: the member "key" appears twice`,
+		`{"key":"a","state":{"n":1,"n":2}}`:                  `line 2: the member "n" appears twice`,
+		`{"key":"caf\udce9","state":1}`:                      "line 2: invalid JSON: invalid surrogate pair",
+	} {
+		_, err := readExport(exportReader{}, first+second)
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", second, err, want)
+		}
+	}
+}
+
 // The fixture was written by commit e4d690eb. Never regenerate it: a new format gets a new directory.
 func TestFormat1ExportOpens(t *testing.T) {
 	export, err := os.ReadFile("testdata/format1/export.ndjson")

@@ -1,0 +1,366 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// wantExtend extends a key for the given time from now.
+func (c *cluster) wantExtend(s *Store, key string, lifetime time.Duration, want bool) {
+	c.Helper()
+	if found, err := s.Extend(c.Context(), key, time.Now().Add(s.pace.skew+lifetime)); found != want || err != nil {
+		c.Fatalf("Extend of %q: got %v, %v, want %v", key, found, err, want)
+	}
+}
+
+// wantDeadlines fails unless the values of a key have exactly the given deadlines, in any order.
+func (c *cluster) wantDeadlines(s *Store, key string, want ...time.Time) {
+	c.Helper()
+	entry, _, err := s.GetEntry(c.Context(), key)
+	c.ok(err)
+	var got []time.Time
+	for _, v := range entry.Values {
+		got = append(got, v.Deadline)
+	}
+	slices.SortFunc(got, time.Time.Compare)
+	if !slices.EqualFunc(got, want, func(a, b time.Time) bool { return a.Equal(b.Truncate(time.Millisecond)) }) {
+		c.Fatalf("key %q: got the deadlines %v, want %v", key, got, want)
+	}
+}
+
+func TestExtend(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		for _, s := range []*Store{c.store("n1"), c.addClient("front")} {
+			ctx, now := c.Context(), time.Now()
+			c.wantExtend(s, "k", time.Hour, false)
+			absent := c.wantValues(s, "k")
+			for _, deadline := range []time.Time{{}, now.Add(time.Second), now.Add(2 * time.Hour)} {
+				_, err := s.PutUntil(ctx, "k", absent, nil, deadline)
+				c.ok(err)
+			}
+			version := c.wantValues(s, "k", "", "", "")
+
+			deadline := time.Now().Add(time.Hour)
+			c.wantExtend(s, "k", time.Hour, true)
+			c.wantExtend(s, "k", -time.Hour, true)
+			elapse(2 * time.Second)
+			c.wantDeadlines(s, "k", time.Time{}, deadline, now.Add(2*time.Hour))
+			if found, err := s.Extend(ctx, "k", time.Time{}); !found || err != nil {
+				c.Fatalf("got %v, %v", found, err)
+			}
+			c.wantDeadlines(s, "k", time.Time{}, time.Time{}, time.Time{})
+
+			c.ok(s.Delete(ctx, "k", version)) // it still names them
+			c.wantExtend(s, "k", time.Hour, false)
+			c.setFor("n2", "k", "milk", time.Second)
+			elapse(time.Second)
+			c.wantExtend(s, "k", time.Hour, false)
+			c.wantValues(s, "k")
+		}
+	})
+}
+
+func TestExtendsRaceWithAnUpdateAndASignOut(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.intercept(func(string, transport.RequestInfo) error { elapse(time.Millisecond); return nil })
+		c.setFor("n1", "k", "admin", time.Minute)
+		race := func(write func()) {
+			var calls sync.WaitGroup
+			for i := range 300 {
+				calls.Go(func() {
+					elapse(time.Duration(i) * 20 * time.Microsecond)
+					if _, err := c.store(fmt.Sprint("n", 1+i%3)).Extend(c.Context(), "k", time.Now().Add(time.Hour)); err != nil {
+						c.Error(err)
+					}
+				})
+			}
+			write()
+			calls.Wait()
+		}
+		race(func() { c.setFor("n1", "k", "guest", time.Minute) })
+		c.want("n2", "k", "guest")
+		race(func() { c.ok(c.store("n1").Clear(c.Context(), "k")) })
+		c.want("n2", "k")
+	})
+}
+
+// A replica has missed the first extension, and another is down for the second.
+func TestExtendNeedsOnlyAMajority(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.setFor("n1", "k", "milk", time.Second)
+		c.skipMerges("n3")
+		c.wantExtend(c.store("n1"), "k", 5*time.Second, true)
+		elapse(2 * time.Second)
+		c.intercept(nil)
+		c.kill("n1")
+		c.wantExtend(c.store("n3"), "k", time.Hour, true)
+		elapse(5 * time.Second)
+		c.want("n2", "k", "milk")
+	})
+}
+
+// Only n1 stores an extension, which fails. n2 then finds the value expired, and its deletion reaches only n3. The
+// next extension finds the later deadline on n1, and must not rely on it.
+func TestExtendDoesNotBuildOnAFailedOne(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		only := func(merges string, reads ...string) {
+			c.intercept(func(_ string, r transport.RequestInfo) error {
+				if r.Event == eventPull || r.Event == eventMerge && r.Node != merges && merges != "" || r.Event == eventRead && !slices.Contains(reads, r.Node) {
+					return errInjected
+				}
+				return nil
+			})
+		}
+		c.setFor("n1", "k", "milk", time.Second)
+		elapse(time.Millisecond)
+		only("n1", "n1", "n2", "n3")
+		_, failed := c.store("n1").Extend(c.Context(), "k", time.Now().Add(time.Minute))
+		only("n3", "n2", "n3")
+		_, _, unfinished := c.store("n2").Get(c.Context(), "k")
+		if failed == nil || unfinished == nil {
+			c.Fatalf("got %v and %v, want two errors", failed, unfinished)
+		}
+
+		c.kill("n3")
+		only("", "n1", "n2")
+		if found, err := c.store("n1").Extend(c.Context(), "k", time.Now().Add(time.Hour)); !errors.Is(err, ErrUnavailable) {
+			c.Errorf("got %v, %v, although n3 has deleted the value", found, err)
+		}
+		c.intercept(nil)
+		c.restart("n3")
+		c.settle("n1")
+		c.wantExtend(c.store("n1"), "k", time.Hour, false)
+	})
+}
+
+// The extension reaches the replicas in time, but their commits end only after the deadline.
+func TestLateExtendIsDecidedByAllReplicas(t *testing.T) {
+	for _, expires := range []bool{false, true} {
+		scenario(t, 3, func(c *cluster) {
+			c.setFor("n1", "k", "milk", time.Second)
+			elapse(time.Second - 100*time.Millisecond)
+			for _, storage := range c.storages {
+				storage.inject(storageFaults{writeDelay: 300 * time.Millisecond})
+			}
+			var absent atomic.Bool
+			var read sync.WaitGroup
+			if expires {
+				read.Go(func() {
+					elapse(200 * time.Millisecond)
+					values, _, err := c.store("n2").Get(c.Context(), "k")
+					absent.Store(len(values) == 0 || err != nil)
+				})
+			}
+			c.wantExtend(c.store("n1"), "k", time.Hour, true)
+			if read.Wait(); absent.Load() {
+				c.Error("a Get has reported the key absent")
+			}
+			c.want("n3", "k", "milk")
+		})
+	}
+}
+
+func TestDelayedExtendRevivesNothing(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.setFor("n1", "k", "milk", time.Second)
+		var delayed atomic.Int32
+		c.intercept(func(_ string, r transport.RequestInfo) error {
+			if r.Event == eventMerge && delayed.Add(1) <= 3 {
+				elapse(2 * time.Second)
+			}
+			return nil
+		})
+		elapse(time.Millisecond)
+		delayed.Store(0)
+		c.wantExtend(c.store("n1"), "k", time.Hour, false)
+		c.want("n2", "k")
+	})
+}
+
+// An expiry must see each extension that was stored before its time, however long the storage takes.
+func TestReplyHasTheClockOfItsEffect(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.add("n1", "k", "milk")
+		c.storages["n2"].inject(storageFaults{scanDelay: time.Second / 2, writeDelay: time.Second / 2})
+		m := c.store("n1").member.Load()
+		stored, _ := m.view().Locate("k")
+		ops := slices.Repeat([]disk.Operation{{Key: stored, Record: record.Record{{Value: []byte("tea")}}.Encode()}}, 3)
+		for _, event := range []string{eventRead, eventMerge} {
+			start := m.now()
+			r, err := callForResponse[[]disk.Result](c.Context(), m, m.view(), views.Replica{Node: "n2", Disk: c.diskOf("n2")}, event, ops)
+			c.ok(err)
+			if event == eventRead && r.Now > start+1 || event == eventMerge && r.Now < m.now()-1 {
+				c.Errorf("a %s from %d to %d has the clock %d", event, start, m.now(), r.Now)
+			}
+		}
+	})
+}
+
+// n3 is down, so it may have an earlier version.
+func TestExtendWaitsForTheUpgrade(t *testing.T) {
+	images, _ := loadFixture(t, 1)
+	testenv.Bubble(t, func(t *testing.T) {
+		var upgraded atomic.Bool
+		hideN3 := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+			if r.Server == serverName && r.Node == "n3" && !upgraded.Load() {
+				return ctx, nil, errInjected
+			}
+			return ctx, nil, nil
+		}
+		configure := func(node *membership.Config) { node.Interceptors = []transport.Interceptor{{Outgoing: hideN3}} }
+		c := startCluster(t, options{nodes: 4, images: images, configure: configure})
+		elapse(10 * time.Second)
+		c.setFor("n1", "k", "milk", time.Hour)
+		c.setFor("n1", "brief", "milk", time.Second)
+		if _, err := c.store("n1").Extend(t.Context(), "k", time.Time{}); !errors.Is(err, errNoAmendments) || !errors.Is(err, ErrUnavailable) {
+			t.Errorf("got %v, want %v", err, errNoAmendments)
+		}
+		elapse(time.Second)
+		c.want("n2", "brief")
+
+		upgraded.Store(true)
+		elapse(5 * time.Second)
+		c.wantExtend(c.store("n1"), "k", 2*time.Hour, true)
+	})
+}
+
+func TestDeadlinesAreOnTheCallersClock(t *testing.T) {
+	for _, wrong := range []string{"n1", "front"} {
+		for _, skew := range []time.Duration{-50 * time.Second, time.Hour} {
+			t.Run(fmt.Sprint(wrong, "=", skew), func(t *testing.T) {
+				scenarioWith(t, options{nodes: 3, skews: map[string]time.Duration{wrong: skew}}, func(c *cluster) {
+					stores := map[string]*Store{"n1": c.store("n1"), "n2": c.store("n2"), "front": c.addClient("front")}
+					if wrong == "front" {
+						stores[wrong].pace.skew = skew
+					}
+					checkDeadlines(c, stores)
+				})
+			})
+		}
+	}
+}
+
+// checkDeadlines lets each caller give some keys a life of 3 seconds by its own clock.
+func checkDeadlines(c *cluster, stores map[string]*Store) {
+	const lifetime = 3 * time.Second
+	ctx := c.Context()
+	var keys []string
+	for id, s := range stores {
+		for i := range 4 { // so that a client asks several members
+			key, deadline := fmt.Sprint(id, "-", i), time.Now().Add(s.pace.skew+lifetime)
+			c.ok(s.SetUntil(ctx, key, nil, deadline.Add(-time.Duration(i%2)*time.Second)))
+			c.wantExtend(s, key, lifetime, true)
+			for range 3 {
+				entry, version, err := s.GetEntry(ctx, key)
+				c.ok(err)
+				_, err = s.PutUntil(ctx, key, version, nil, entry.Values[0].Deadline)
+				c.ok(err)
+			}
+			keys = append(keys, key)
+			if got, _, _ := s.GetEntry(ctx, key); got.Values[0].Deadline.Sub(deadline).Abs() > 100*time.Millisecond {
+				c.Errorf("%s has written the deadline %v, and reads %v", id, deadline, got.Values[0].Deadline)
+			}
+		}
+	}
+
+	for _, want := range [][]string{{""}, nil} {
+		elapse(lifetime * 2 / 3)
+		for _, key := range keys {
+			c.want("n1", key, want...) // its own replica may be the one that is behind
+		}
+	}
+}
+
+func TestSlowLinkKeepsDeadlinesExact(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		s := c.addClient("front")
+		c.wantValues(s, "k")
+		c.Network().Change("front", transporttest.Any, func(f *transporttest.Faults) { f.DelayMin, f.DelayMax = 900*time.Millisecond, 900*time.Millisecond })
+		deadline := time.Now().Add(time.Hour)
+		c.ok(s.SetUntil(c.Context(), "k", nil, deadline))
+		c.wantDeadlines(c.store("n1"), "k", deadline)
+		c.wantDeadlines(s, "k", deadline)
+	})
+}
+
+func TestExtremeDeadlines(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		s := c.store("n1")
+		for _, largest := range []time.Time{time.Unix(1<<63-62135596801, 999999999), time.Unix(1<<62, 0), time.UnixMilli(never)} {
+			c.ok(s.SetUntil(c.Context(), "k", nil, largest))
+			c.wantDeadlines(s, "k", time.Time{})
+		}
+		c.ok(s.SetUntil(c.Context(), "k", nil, time.Unix(-1<<62+12345, 0)))
+		c.wantDeadlines(s, "k")
+	})
+}
+
+func TestExpiredSiblingsLeaveRoom(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.ok(c.store("n1").SetUntil(c.Context(), "k", make([]byte, MaxSize), time.Now().Add(time.Second)))
+		elapse(time.Second)
+		c.add("n2", "k", "milk")
+		c.want("n3", "k", "milk")
+	})
+}
+
+func TestListingIsNotSlowedByExpiredKeys(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		var writes sync.WaitGroup
+		for i := range 600 {
+			writes.Go(func() { c.setFor("n1", fmt.Sprint(i), "milk", time.Duration(1+i%2)*time.Second) })
+		}
+		writes.Wait()
+		c.intercept(func(string, transport.RequestInfo) error { elapse(5 * time.Millisecond); return nil })
+		list := func(want int) time.Duration {
+			start := time.Now()
+			if keys, err := listKeys(c.Context(), c.store("n1")); len(keys) != want || err != nil {
+				c.Fatalf("got %d keys and %v, want %d", len(keys), err, want)
+			}
+			return time.Since(start)
+		}
+
+		live := list(600)
+		elapse(time.Second)
+		if took := list(300); took > 2*live {
+			c.Errorf("the listing took %v, and %v without expired keys", took, live)
+		}
+		c.kill("n3") // now each expired key needs a deletion
+		if took := list(300); took > 5*live {
+			c.Errorf("without n3 the listing took %v, and %v without expired keys", took, live)
+		}
+	})
+}
+
+func TestImportTakesAKeyAboveTheLimits(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		s := c.addClient("front")
+		for key, values := range map[string][]Value{
+			"large": slices.Repeat([]Value{{Data: make([]byte, MaxSize)}}, 3),
+			"many":  make([]Value, 3*MaxSiblings),
+		} {
+			for _, overwrite := range []bool{false, true} {
+				if written, err := s.Import(c.Context(), Entry{key, values}, overwrite); !written || err != nil {
+					c.Fatalf("%s: got %v, %v", key, written, err)
+				}
+			}
+			if got, _, err := s.Get(c.Context(), key); len(got) != len(values) || err != nil {
+				c.Errorf("%s: got %d values and %v, want %d", key, len(got), err, len(values))
+			}
+		}
+	})
+}
