@@ -59,8 +59,11 @@ func TestEntityCommandsCoverTheCluster(t *testing.T) {
 
 		wantSays(t, cli.ExitOK, append(to(a), "entity", "call", "counter", hostileText+"\xff", "add", "70000"))
 		wantNoForgery(t, a, cli.ExitOK, "entity", "top")
-		wantNoForgery(t, a, cli.ExitOK, "entity", "keys", "counter")
-		wantNoForgery(t, a, cli.ExitOK, "entity", "keys", "counter", "--largest", "1")
+		wantNoForgery(t, a, cli.ExitFailed, "entity", "keys", "counter") // a key has a line break
+		wantNoForgery(t, a, cli.ExitFailed, "entity", "keys", "counter", "--largest", "1")
+		if out := wantSays(t, cli.ExitOK, append(to(a), "entity", "keys", "counter", "-0")); !strings.Contains(out, hostileText+"\xff\x00") {
+			t.Errorf("keys -0 prints %q", out)
+		}
 		wantNoForgery(t, a, cli.ExitNotFound, "entity", "get", "counter", hostileText)
 		export := wantNoForgery(t, a, cli.ExitOK, "entity", "export", "counter")
 		if strings.Count(export, "\n") != counters+1 || !strings.Contains(export, `{"key":"7","state":300`) || strings.Count(export, "key_base64") != 1 {
@@ -71,7 +74,8 @@ func TestEntityCommandsCoverTheCluster(t *testing.T) {
 			t.Errorf("keys prints %d keys, %v", len(keys), err)
 		}
 
-		for _, line := range []string{"entity get cart 1", "entity export cart", "entity top cart", "entity queue cart", "entity call counter 1 subtract", "owners --kind cart 1"} {
+		script(t, a, cli.ExitFailed, "entity get cart 1", "no host is ready")
+		for _, line := range []string{"entity export cart", "entity top cart", "entity queue cart", "entity call counter 1 subtract", "owners --kind cart 1"} {
 			script(t, a, cli.ExitNotFound, line)
 		}
 		for _, line := range []string{"entity", "entity top --limit 0", "entity get a/b 1", "entity call counter 1 add true", "owners --kind counter --copies 2 1"} {

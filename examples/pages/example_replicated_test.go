@@ -45,12 +45,7 @@ func runFrontEnd(ctx context.Context, routes func(*replicated.Store) http.Handle
 }
 
 func renew(ctx context.Context, store *replicated.Store, session string) (found bool, _ error) {
-	values, version, err := store.Get(ctx, session)
-	if err != nil || len(values) == 0 {
-		return false, err
-	}
-	_, err = store.PutUntil(ctx, session, version, values[0], time.Now().Add(30*time.Minute))
-	return true, err
+	return store.Extend(ctx, session, time.Now().Add(30*time.Minute))
 }
 
 func TestFrontEndRenewsASession(t *testing.T) {

@@ -1,6 +1,6 @@
 package replicated
 
-// This file translates deadlines between a caller's clock and the store's (rule 21). The store's clock for a key is
+// This file translates deadlines between a caller's clock and the store's (rule 22). The store's clock for a key is
 // the median of its replicas' clocks. All times are in milliseconds.
 
 import (

@@ -1,6 +1,6 @@
 package replicated
 
-// This file moves the deadlines of a key's values (rule 20).
+// This file moves the deadlines of a key's values (rule 21).
 //
 // An expiry deletes the same dot that an extension changes, and a deletion wins every merge. So an extension may
 // succeed only if no expiry can follow it. An expiry reads a quorum after the deadline, so a quorum that stores the

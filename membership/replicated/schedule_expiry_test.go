@@ -115,14 +115,14 @@ func (l *ledger) promiseLocked(key string, began int, deadline time.Time) {
 		}
 	}
 	if len(candidates) == 0 {
-		l.errorf("violation of rule 20: an Extend of %s has found a value that was gone", key)
+		l.errorf("violation of rule 21: an Extend of %s has found a value that was gone", key)
 	}
 	for _, w := range candidates {
 		found := len(candidates) == 1 || w.visibleAt != 0 && w.visibleAt < began && !l.mayHaveExpired(w)
 		if found && w.expiredAt(deadline) {
 			w.deadline = deadline
 			if w.goneAt != 0 && len(w.named)+len(l.sets[key]) == 0 && !l.mayHaveExpired(w) {
-				l.errorf("violation of rule 20: %s has expired during an Extend that succeeded", key)
+				l.errorf("violation of rule 21: %s has expired during an Extend that succeeded", key)
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 package model_test
 
-// This file adds deadlines to the model (rules 18 and 20). Its walks have the same faults, but other requests.
+// This file adds deadlines to the model (rules 18 and 21). Its walks have the same faults, but other requests.
 
 import (
 	"cmp"
@@ -230,7 +230,7 @@ func (q *timedRequest) noteLapse(c record.Cell) {
 
 func (q *timedRequest) checkPromise(d record.Dot) {
 	if at := q.lapsed[d]; at != 0 && at < q.promised[d] && q.losses[q.key] == nil {
-		q.fail("rule 20, value deleted at %d although it was extended to %d: %v", at, q.promised[d], q.values[d])
+		q.fail("rule 21, value deleted at %d although it was extended to %d: %v", at, q.promised[d], q.values[d])
 	}
 }
 
@@ -355,13 +355,14 @@ func (q *timedRequest) list() {
 			return
 		}
 
-		// No extension may succeed from now on. A later Get can still return a value by a clock that is behind,
-		// if a handoff has brought that clock into its quorum.
+		// A later Get can still return a value by a clock that is behind, if a handoff has brought that clock
+		// into its quorum.
 		for _, c := range replies.merged() {
 			visible := c.Value != nil && q.values[c.Dot].visible != 0 && q.values[c.Dot].visible < q.began
 			if visible && q.skews == [nodes]int{} {
 				q.log("n%d: a listing omits %v", q.p.self, q.values[c.Dot])
 				q.noteLapse(c)
+				q.noteVisible(q.noteExpiry(record.Record{c}))
 			}
 		}
 	})

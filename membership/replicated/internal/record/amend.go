@@ -1,6 +1,6 @@
 package record
 
-// This file changes the deadlines of values, without the values (rules 18 and 20).
+// This file changes the deadlines of values, without the values (rules 18 and 21).
 
 // An Amendment is a change that a replica makes to some of its own cells. Unlike a merge, it depends on their state.
 type Amendment byte
