@@ -50,7 +50,7 @@ func TestExpiryWalks(t *testing.T) {
 func TestExpiryBugsAreFound(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs in one goroutine")
 	for b, first := range map[bug]uint64{
-		anyClock: 1, noDeletion: 1, listByQuorum: 1, blindLapse: 1, lateRaise: 1, raiseExpired: 1, noConfirmation: 1, commonByQuorum: 1,
+		anyClock: 27, noDeletion: 2, listByQuorum: 35, blindLapse: 302, lateRaise: 2, raiseExpired: 3, noConfirmation: 122, commonByQuorum: 1917,
 		commonAfterMove: 128,
 	} {
 		t.Run(string(b), func(t *testing.T) {
@@ -78,6 +78,7 @@ type expiry struct {
 	// For each value: the deadline that its callers were promised, and the earliest one at which a replica has deleted it.
 	promised, lapsed map[record.Dot]uint64
 	values           map[record.Dot]*write
+	omitted          map[*write]int // the step at which a listing has first omitted a value
 }
 
 // epoch keeps a clock that is behind positive.
@@ -85,7 +86,7 @@ const epoch = 10_000
 
 func expiryWalk(seed uint64, b bug, sum *expiryTotals, trace func(string, ...any)) string {
 	w := newWorld(seed, b, new(totals), trace)
-	e := &expiry{world: w, sum: sum, lifetime: pick(w, 20, 60, 200)}
+	e := &expiry{world: w, sum: sum, lifetime: pick(w, 20, 60, 200), omitted: make(map[*write]int)}
 	e.promised, e.lapsed, e.values = make(map[record.Dot]uint64), make(map[record.Dot]uint64), make(map[record.Dot]*write)
 	e.skews[w.rng.IntN(nodes)] = pick(w, 0, 0, -1000, -10, 10, 1000)
 
@@ -313,6 +314,11 @@ func (q *timedRequest) get(then func(record.Record)) {
 		result := q.p.versionOf(r)
 		q.log("n%d: Get(%d) = %v in view %d", q.p.self, q.key, result.writes, v.number)
 		q.checkGet(q.key, q.began, result)
+		for _, x := range result.writes {
+			if at := q.omitted[x]; at != 0 && at < q.began && q.losses[q.key] == nil {
+				q.fail("rule 18, value returned after a listing had omitted it: %v", x)
+			}
+		}
 		then(r)
 	})
 }
@@ -362,7 +368,7 @@ func (q *timedRequest) list() {
 			if visible && q.skews == [nodes]int{} {
 				q.log("n%d: a listing omits %v", q.p.self, q.values[c.Dot])
 				q.noteLapse(c)
-				q.noteVisible(q.noteExpiry(record.Record{c}))
+				q.omitted[q.values[c.Dot]] = cmp.Or(q.omitted[q.values[c.Dot]], q.step)
 			}
 		}
 	})
