@@ -12,6 +12,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
@@ -19,9 +22,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 )
 
+// An extension by at most smallGain milliseconds shares its confirmation with those of the next confirmDelay. A
+// crash then leaves only that much of a value's life unconfirmed.
+const (
+	smallGain    = 5000
+	confirmDelay = time.Second
+)
+
 var (
 	errNoAmendments = errors.New("deadlines cannot move until every member runs a version with format 3 of the store")
-	errTooLate      = errors.New("too few replicas have stored the new deadline before the old one had passed on their clocks")
+	errTooLate      = errors.New("too few replicas have stored a new deadline before the old one had passed on their clocks, so all must answer")
 
 	// errUnsettled is the result of an attempt that needs a repair or an expiry first.
 	errUnsettled = errors.New("the replicas differ, or a value may have expired")
@@ -97,6 +107,8 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 		return errUnsettled
 	case before == 0 && (r.agreed || thorough):
 		return nil // a quorum has the values, and none expires too early
+	case before != 0 && before <= r.now:
+		return errTooLate // a raise would only prolong the time in which no deadline is confirmed
 	}
 	return x.raise(l, v, stored, cells, before)
 }
@@ -123,19 +135,67 @@ func (x *extension) raise(l limit, v *activeView, stored []byte, cells record.Re
 	}
 
 	if before != 0 {
-		x.load.jobs.Add(1)
-		go x.confirm(disk.Amend(stored, record.Confirm, cells))
+		x.confirmSoon(stored, cells, before)
 	}
 	return nil
 }
 
-// confirm stores that the extension has succeeded, and ends a job. The value lives without that too, but after
-// its confirmed deadline an extension would need all replicas.
-func (x *extension) confirm(op disk.Operation) {
-	defer x.load.jobs.Add(-1)
-	l := newLimit(x.life)
-	_ = x.inStore(l, func(v *activeView) error {
-		r := x.startMerge(v, v.ReplicasOf(op.Key), op)
+// confirmSoon stores that the extension has succeeded, in the background. The values live without that too, but
+// after their confirmed deadline an extension would need all replicas.
+func (x *extension) confirmSoon(stored []byte, cells record.Record, before uint64) {
+	op := disk.Amend(stored, record.Confirm, cells)
+	if x.deadline-before > smallGain || before < shift(x.now(), x.clock.offset)+2*smallGain {
+		go x.confirmDeadline(op)
+		return
+	}
+
+	// The key is renewed often, and its next commit should not wait behind that of each confirmation.
+	values := string(cells.AppendDots(slices.Clone(stored)))
+	if x.unconfirmed.add(values, x.deadline, op) {
+		m := x.member
+		time.AfterFunc(confirmDelay, func() { m.confirmDeadline(m.unconfirmed.take(values)) })
+	}
+}
+
+// unconfirmedDeadlines holds the confirmations that wait, by their key and dots. The zero value is ready to use.
+type unconfirmedDeadlines struct {
+	mu      sync.Mutex
+	waiting map[string]unconfirmedDeadline
+}
+
+type unconfirmedDeadline struct {
+	deadline uint64
+	op       disk.Operation
+}
+
+// add keeps a confirmation unless one with a later deadline waits, and reports whether it is the first.
+func (u *unconfirmedDeadlines) add(values string, deadline uint64, op disk.Operation) (first bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.waiting == nil {
+		u.waiting = make(map[string]unconfirmedDeadline)
+	}
+	other, waits := u.waiting[values]
+	if deadline > other.deadline {
+		u.waiting[values] = unconfirmedDeadline{deadline, op}
+	}
+	return !waits
+}
+
+func (u *unconfirmedDeadlines) take(values string) disk.Operation {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	defer delete(u.waiting, values)
+	return u.waiting[values].op
+}
+
+// confirmDeadline sends a confirmation to a quorum. It counts toward the node's load, but is never refused.
+func (m *member) confirmDeadline(op disk.Operation) {
+	m.load.jobs.Add(1)
+	defer m.load.jobs.Add(-1)
+	l := newLimit(m.life)
+	_ = m.inStore(l, func(v *activeView) error {
+		r := m.startMerge(v, v.ReplicasOf(op.Key), op)
 		defer r.close()
 		return r.awaitQuorum(l)
 	})

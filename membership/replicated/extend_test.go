@@ -113,6 +113,32 @@ func TestExtendNeedsOnlyAMajority(t *testing.T) {
 	})
 }
 
+func TestFrequentExtendsShareAConfirmation(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		const lifetime, renewals = 12 * time.Second, 50
+		c.setFor("n1", "k", "milk", lifetime)
+		var merges atomic.Int32
+		c.intercept(func(_ string, r transport.RequestInfo) error {
+			if r.Event == eventMerge && r.Node == "n2" {
+				merges.Add(1)
+			}
+			return nil
+		})
+		for range renewals {
+			elapse(10 * time.Millisecond)
+			c.wantExtend(c.store("n1"), "k", lifetime, true)
+		}
+
+		elapse(confirmDelay)
+		if n := merges.Load(); n != renewals+1 {
+			c.Errorf("got %d merges, want %d", n, renewals+1)
+		}
+		c.kill("n1")
+		elapse(lifetime - confirmDelay - 5*time.Millisecond) // only the last deadline has yet to pass
+		c.wantExtend(c.store("n2"), "k", lifetime, true)
+	})
+}
+
 // Only n1 stores an extension, which fails. n2 then finds the value expired, and its deletion reaches only n3. The
 // next extension finds the later deadline on n1, and must not rely on it.
 func TestExtendDoesNotBuildOnAFailedOne(t *testing.T) {
