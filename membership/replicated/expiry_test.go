@@ -1,7 +1,9 @@
 package replicated
 
 import (
+	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,6 +38,27 @@ func TestExpiry(t *testing.T) {
 			if s := c.stats(id); c.records(id) != 1 || s.Keys != 1 || s.Bytes != uint64(len("mixedtea")) || s.MostSiblings != 1 {
 				c.Errorf("%s has %d records, and reports %+v", id, c.records(id), s)
 			}
+		}
+	})
+}
+
+// A deletion takes a read and a commit, as a write does.
+func TestScrubDeletesAsFastAsCallersWrite(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		const keys, roundTrip = 3000, 400 * time.Millisecond
+		var writes sync.WaitGroup
+		for i := range keys {
+			writes.Go(func() { c.setFor("n1", fmt.Sprint(i), "", time.Second) })
+		}
+		writes.Wait()
+		c.intercept(func(string, transport.RequestInfo) error { elapse(roundTrip); return nil })
+		for c.stats("n1").Keys == keys {
+			elapse(roundTrip)
+		}
+
+		elapse(testPace.poll + 4*roundTrip)
+		if left := c.stats("n1").Keys; left > 0 {
+			c.Errorf("%d of %d expired keys remain", left, keys)
 		}
 	})
 }
