@@ -103,7 +103,7 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	cells, before := r.record.Raised(x.deadline, v.Number)
 	x.found = len(cells) > 0
 	switch {
-	case !thorough && (r.hasExpired(r.now) || !r.agreed && !x.found):
+	case !thorough && (r.hasExpired(r.latest) || !r.agreed && !x.found):
 		return errUnsettled
 	case before == 0 && (r.agreed || thorough):
 		return nil // a quorum has the values, and none expires too early

@@ -305,7 +305,10 @@ func checkDeadlines(c *cluster, stores map[string]*Store) {
 
 	for _, want := range [][]string{{""}, nil} {
 		elapse(lifetime * 2 / 3)
-		for _, key := range keys {
+		for i, key := range keys {
+			if want == nil && i%2 == 0 {
+				c.wantExtend(c.store("n1"), key, time.Minute, false)
+			}
 			c.want("n1", key, want...) // its own replica may be the one that is behind
 		}
 	}
