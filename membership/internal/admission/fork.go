@@ -41,7 +41,7 @@ func Crossed(then, now, peer message.Identity) bool {
 // sender's entry for that node, or nil if the sender has forgotten it.
 func (f *Facts) Claim(from string, tomb *placement.Entry) (v Verdict) {
 	defer f.Observer.Note("Claim", &v)
-	switch _, op := tomb.Winner(f.Policy); {
+	switch op := f.claimed(tomb); {
 	case f.Leaving || op.Reason == placement.Left:
 		return rule("voluntary", Accept)
 	case op.Reason == placement.Removed && f.Evicted(from):
@@ -60,6 +60,19 @@ func (f *Facts) Claim(from string, tomb *placement.Entry) (v Verdict) {
 		return rule("majority", Contest)
 	}
 	return rule("minority", Accept)
+}
+
+// claimed returns the operation by which tomb would put its node out. A leave that this side has superseded can hide
+// an eviction that is concurrent with it, and that wins once the leave is gone.
+func (f *Facts) claimed(tomb *placement.Entry) placement.Op {
+	_, op := tomb.Winner(f.Policy)
+	if op.Reason != placement.Left {
+		return op
+	}
+	if _, merged := placement.Merge(f.Entry(tomb.Key()), tomb).Winner(f.Policy); merged.Reason == placement.Evicted {
+		return merged
+	}
+	return op
 }
 
 // opposes reports whether this side has removed the sender of an operation, or its author.

@@ -114,23 +114,32 @@ func (r *Run) command(h *world.Host, s Step) bool {
 	})
 }
 
-// order records the operations that a command requests, for [Run.checkAsked].
+// order records the operations that a command requests, for [Run.checkAsked] and [Run.exempts].
 func (r *Run) order(h, other *world.Host, v Verb) {
+	request := func(reason placement.Reason, id string) {
+		r.orders[order{h.Index, reason, id}] = true
+		r.noteCommand(id)
+	}
+	if (v == Insert || v == InsertAll || v == Update) && r.views[h.Index].node.Alone() {
+		request(placement.Founded, h.Node) // a standalone node first enters a new ring itself
+	}
 	switch v {
+	case Meet:
+		r.noteCommand(h.Node, other.Node)
 	case Insert:
-		r.orders[order{h.Index, placement.Inserted, other.Node}] = true
+		request(placement.Inserted, other.Node)
 	case InsertAll:
 		for _, m := range r.everybody() {
-			r.orders[order{h.Index, placement.Inserted, m.ID}] = true
+			request(placement.Inserted, m.ID)
 		}
 	case Update:
-		r.orders[order{h.Index, placement.Updated, other.Node}] = true
+		request(placement.Updated, other.Node)
 	case Remove:
-		r.orders[order{h.Index, placement.Removed, other.Node}] = true
+		request(placement.Removed, other.Node)
 	case Configure:
-		r.orders[order{h.Index, placement.Updated, placement.Config}] = true
+		request(placement.Updated, placement.Config)
 	case Leave:
-		r.orders[order{h.Index, placement.Left, h.Node}] = true
+		request(placement.Left, h.Node)
 	}
 }
 

@@ -97,6 +97,7 @@ func (r *Run) watchEpoch(h *world.Host, v *view) {
 	if r.epochs[epoch.ID] == nil {
 		r.epochs[epoch.ID] = epoch
 		r.epochBegan = r.world.Now()
+		r.fork.collections = append(r.fork.collections, r.epochBegan)
 		r.Stats.Collections++
 		r.world.Logf("          epoch %s begins:%s", sayEpoch(epoch), sayAll(epoch.Tombs, sayEntry))
 		for _, t := range epoch.Tombs {
@@ -122,7 +123,7 @@ func (r *Run) watchEpoch(h *world.Host, v *view) {
 func (r *Run) checkCollected(h *world.Host, v *view, e *placement.Entry) {
 	for epoch := v.node.Epoch(); epoch != nil; epoch = r.epochs[epoch.Parent] {
 		if t := tombOf(epoch, e.Key()); t != nil && t.Supersedes(e) {
-			r.fail(NoReturn, "%s has %s, although %s was collected", h.Node, sayEntry(e), sayEntry(t))
+			r.failFor(e.Key(), NoReturn, "%s has %s, although %s was collected", h.Node, sayEntry(e), sayEntry(t))
 		}
 	}
 }

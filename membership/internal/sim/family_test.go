@@ -30,6 +30,9 @@ func TestFamiliesKeepTheInvariants(t *testing.T) {
 			for _, f := range failures {
 				t.Errorf("%v\n\t%s", f, f.Replay())
 			}
+			if stats.Exempted > 0 {
+				t.Errorf("in %d runs, a command in a fork needed an exemption; these fixed seeds had none", stats.Exempted)
+			}
 			if stats.Misjudged > 0 {
 				t.Errorf("in %d runs, a node left the larger side; these fixed seeds had none", stats.Misjudged)
 			}

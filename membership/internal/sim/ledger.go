@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -35,8 +36,9 @@ type written struct {
 	exited bool // it has put its node out of a ring
 	before set  // the operations on the key that it supersedes
 
-	author standing // of its node, before it wrote
-	via    standing // of a join: the member that was met
+	at     time.Duration // when it was first seen
+	author standing      // of its node, before it wrote
+	via    standing      // of a join: the member that was met
 }
 
 // in reports whether a table holds w, or has superseded it.

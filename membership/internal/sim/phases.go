@@ -290,7 +290,7 @@ func (r *Run) succeed(h *world.Host, s Step) {
 	r.command(h, s)
 	v := &r.views[h.Index]
 	if !r.awaitCommands(v) || v.last.Err != nil {
-		r.fail(Answered, "in a healthy cluster, %v failed with %v", s, v.last.Err)
+		r.failFor(r.world.Hosts()[s.Other].Node, Answered, "in a healthy cluster, %v failed with %v", s, v.last.Err)
 	}
 }
 
@@ -304,7 +304,7 @@ func (r *Run) part(h, dead *world.Host) {
 	r.await(healsIn, func() bool { return r.differ() == "" })
 	r.pass(r.world.Now() + 3*second)
 	if !v.node.Alone() || v.exits > exits {
-		r.fail(NoReturn, "%s left the ring, but rejoined when %s restarted", h.Node, dead.Node)
+		r.failFor(h.Node, NoReturn, "%s left the ring, but rejoined when %s restarted", h.Node, dead.Node)
 	}
 }
 
@@ -322,7 +322,7 @@ func (r *Run) expel(by, dead *world.Host) {
 		// In a fork the node rejects the claims of the other side, so contact with its own side counts first.
 		contact := cmp.Or(v.greeted, v.hailed)
 		if took := v.exited - contact; !in || took > most {
-			r.fail(Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
+			r.failFor(dead.Node, Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
 		}
 	}
 	r.readmit(by, dead)
@@ -342,7 +342,7 @@ func (r *Run) readmit(member, h *world.Host) {
 		r.succeed(h, Step{Do: Leave, Other: h.Index})
 		r.succeed(h, meet)
 	case !ended || v.last.Err != nil:
-		r.fail(Answered, "in a healthy cluster, %v failed with %v", meet, v.last.Err)
+		r.failFor(h.Node, Answered, "in a healthy cluster, %v failed with %v", meet, v.last.Err)
 	}
 }
 

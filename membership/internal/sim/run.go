@@ -40,6 +40,7 @@ type Run struct {
 	spares       []*world.Host // that no step has used yet
 	client       client
 	registry     registry
+	fork         forkLog
 	failure      *Failure
 }
 

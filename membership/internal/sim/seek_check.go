@@ -32,7 +32,7 @@ func (r *Run) checkReturn(h *world.Host, c *world.Cause, w *written) {
 			return
 		}
 	}
-	r.fail(Fence, "%s rejoined through a seed, although it has seen %v", h.Node, last)
+	r.failFor(h.Node, Fence, "%s rejoined through a seed, although it has seen %v", h.Node, last)
 }
 
 // expelled reports whether an operation removes a node that must not rejoin automatically.

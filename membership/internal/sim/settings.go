@@ -30,6 +30,9 @@ func (r *Run) checkFounding(h *world.Host, v *view, c *world.Cause) {
 	switch m := c.Msg.(type) {
 	case nil:
 	case *message.Meet:
+		if own := v.node.Ring(); own != "" && m.Ring != "" && m.Ring != own {
+			break // the node rejects it, so a later founding owes nothing to its sender
+		}
 		v.founding.hosts = v.founding.hosts || m.Self == nil
 		v.founding.bare = v.founding.bare || !slices.ContainsFunc(m.RingIDs, hasCopies)
 		v.founding.invited = v.founding.invited || m.Self != nil

@@ -19,6 +19,9 @@ func playStrictly(p sim.Plan) *sim.Failure {
 	if failure == nil && r.Stats.Misjudged > 0 {
 		return &sim.Failure{Family: p.Family, Seed: p.Seed, Broke: sim.Survives, Text: "a node misjudged the size of its side"}
 	}
+	if failure == nil && r.Stats.Exempted > 0 {
+		return &sim.Failure{Family: p.Family, Seed: p.Seed, Broke: sim.NothingLost, Text: "a command in a fork needed an exemption"}
+	}
 	return failure
 }
 

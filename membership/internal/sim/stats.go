@@ -30,6 +30,7 @@ type Stats struct {
 	Reloads     int // tables that were discarded for being of an earlier epoch
 	SideChanges int // nodes that gave up their side of a fork
 	Misjudged   int // runs in which a node left the larger side because it could not count it; this is no violation
+	Exempted    int // runs in which a command during a fork failed, was lost or was undone; see [forkLog]
 
 	Rules map[Rule]Firings // the rules that have applied
 }
@@ -54,6 +55,7 @@ func (s *Stats) Add(o *Stats) {
 	s.Reloads += o.Reloads
 	s.SideChanges += o.SideChanges
 	s.Misjudged += o.Misjudged
+	s.Exempted += o.Exempted
 	if s.Rules == nil {
 		s.Rules = make(map[Rule]Firings)
 	}
@@ -90,7 +92,7 @@ func (s *Stats) All() iter.Seq2[string, uint64] {
 			{"seeds", s.Runs}, {"node hours", int(s.Time.Hours())}, {"violations", s.Violations}, {"operations", operations}, {"faults", faults},
 			{"restarts", s.Restarts}, {"clashes noticed", s.Clashes}, {"broadcasts heard by all", s.Calls}, {"searches", s.Searches}, {"commands ended", s.Answers}, {"commands refused", s.Refusals},
 			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads}, {"side changes", s.SideChanges},
-			{"misjudged sides", s.Misjudged}, {"not converged", s.Unconverged},
+			{"misjudged sides", s.Misjudged}, {"commands lost in forks", s.Exempted}, {"not converged", s.Unconverged},
 		}
 		if !yield("first seed", s.FirstSeed) {
 			return

@@ -251,6 +251,7 @@ func (r *Run) follow(h *world.Host, v *view, events []effect.Event) {
 			clear(v.status)
 		case effect.Reloaded:
 			r.Stats.Reloads++
+			r.fork.merged = r.world.Now()
 			clear(v.ring)
 			clear(v.status)
 		case effect.Up, effect.Suspected, effect.Down, effect.Departed:

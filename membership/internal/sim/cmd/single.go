@@ -51,6 +51,9 @@ func (s *single) run(family sim.Family, stdout, stderr io.Writer) int {
 	if r.Stats.Misjudged > 0 {
 		fmt.Fprintln(stdout, "a node left the larger side of a fork, but could not have known that; this is no violation")
 	}
+	if r.Stats.Exempted > 0 {
+		fmt.Fprintln(stdout, "a command failed, was lost or was undone in a fork that outlasted ForgetAfter; this is no violation")
+	}
 	if failure != nil {
 		fmt.Fprintln(stdout, failure)
 		return 1
