@@ -78,6 +78,19 @@ func (c *Cluster) shortenFirstSearch(ctx context.Context) {
 	}
 }
 
+// isSeeking reports whether the seeds may yet lead a node in the given state to its cluster's ring.
+func (c *Cluster) isSeeking(alone, staysOut bool) bool {
+	return !c.cfg.Client && !staysOut && c.seeds.LacksRing(alone)
+}
+
+// refreshSeeking has a view published if the seed search has ended or resumed. That changes the results of
+// [Cluster.Owner] without any input to the core.
+func (c *Cluster) refreshSeeking() {
+	if v := c.view.Load(); v.seeking != c.isSeeking(v.alone, v.staysOut) {
+		c.do(func(*gossip, time.Time) {})
+	}
+}
+
 // trackContact passes the core's connectivity on to the seed search and to readiness. It
 // runs after every input, because a link can change without changing the view.
 func (g *gossip) trackContact() {
@@ -128,3 +141,5 @@ func (n seekingNode) Filter(ctx context.Context) (replica.SeedFilter, bool) {
 }
 
 func (n seekingNode) Record(id string) (*liveness.Rec, bool) { return n.view.Load().recs.Get(id) }
+
+func (n seekingNode) Refresh() { n.refreshSeeking() }

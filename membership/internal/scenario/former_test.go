@@ -3,12 +3,16 @@ package scenario_test
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 var failuresOfN3 = map[string]func(*world){
@@ -234,5 +238,83 @@ func checkLost(w *world, sender *observer, lost int) {
 	w.Helper()
 	if missing, reported := sender.missing(), sender.reportedFor("app"); missing != lost || reported != lost {
 		w.Errorf("%d casts are missing and %d were reported, want %d", missing, reported, lost)
+	}
+}
+
+// A member that is no neighbor reboots, and a dial fails meanwhile. Nothing dials it afterward, so that error remains.
+func TestOldDialErrorDropsNoCastAtAnExit(t *testing.T) {
+	for _, senderLeaves := range []bool{true, false} {
+		observed(t, 12, func(c *membership.Config) { c.MeshLimit = 10 }, func(w *world, a *audience) {
+			slow := transporttest.Faults{DelayMin: 10 * time.Millisecond, DelayMax: 10 * time.Millisecond}
+			elapse(40 * time.Second) // idle links close
+			sender, nodes := a.latest["n6"], w.Nodes()
+			unlinked := func(n *membership.Cluster) bool { return n != sender.Cluster && !sender.isLinkedTo(n.ID()) }
+			target := nodes[slices.IndexFunc(nodes, unlinked)].ID()
+
+			w.Node(target).Close()
+			w.Partition(target)
+			_, _ = genserver.Call[struct{}](w.Context(), sender.Kernel(), "app@"+target, "count", numberedCast{})
+			elapse(10 * time.Second)
+			w.Heal()
+			w.Restart(target)
+			elapse(time.Minute)
+			w.WaitAgree()
+
+			w.Network().Set("n6", target, slow) // the dial outlasts the exit
+			w.ok("cast", sender.cast(target, 0, time.Second))
+			if senderLeaves {
+				w.leave("n6")
+			} else {
+				w.leave(target)
+			}
+			elapse(time.Second)
+			if n := sender.missing(); n != 0 {
+				w.Errorf("sender leaves: %t: %d casts were not handled", senderLeaves, n)
+			}
+		})
+	}
+}
+
+// The link to a removed sender stays open for its monitor or its call, but can carry no further cast.
+func TestDrainDoesNotWaitForAFormerMembersOpenLink(t *testing.T) {
+	serve := func(c *membership.Cluster) (*genserver.Server, error) {
+		server, err := genserver.Start(c.Kernel(), worker, func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "work", func(context.Context, genserver.From, struct{}) (struct{}, error) { return struct{}{}, nil })
+			genserver.Handle(s, "poll", func(context.Context, genserver.From, struct{}) (struct{}, error) { return struct{}{}, genserver.Later })
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		return server, c.Pool(worker).Register(context.Background())
+	}
+	uses := map[string]func(context.Context, *transport.Kernel){
+		"monitor": func(_ context.Context, k *transport.Kernel) {
+			genserver.Monitor(k, worker+"@n2", func(genserver.Down) {})
+		},
+		"long call": func(ctx context.Context, k *transport.Kernel) {
+			go genserver.Call[struct{}](ctx, k, worker+"@n2", "poll", struct{}{})
+		},
+	}
+	for name, use := range uses {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, clustertest.Config{Node: noDisk}, 3, func(w *world) {
+				ctx, cancel := context.WithTimeout(w.Context(), 70*time.Second)
+				defer cancel()
+				sender := w.Node("n1")
+				for i := range 30 {
+					cast := membership.KeyCall{Key: strconv.Itoa(i), Server: worker, Event: "work", Value: struct{}{}}
+					w.ok("cast", sender.Pool(worker).Cast(ctx, cast))
+				}
+				use(ctx, sender.Kernel())
+				elapse(time.Second)
+				w.ok("remove", w.Node("n3").Remove(ctx, "n1"))
+				elapse(time.Minute)
+
+				draining, stop := context.WithTimeout(ctx, time.Second)
+				defer stop()
+				w.ok("drain", w.Node("n2").Pool(worker).Drain(draining))
+			}, serve)
+		})
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"maps"
 	"reflect"
+	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -44,13 +46,15 @@ type observer struct {
 
 	seedGraceEnd time.Time // until then, a sole seed may wait for its members; zero for other nodes
 
-	peers      map[string]membership.Member // kept from Events
-	story      map[string][]membership.EventKind
-	members    []membership.Member // kept with Updated
-	ring       *hashring.Snapshot  // kept with RingChanges
-	broadcasts map[string]int
-	links      map[string]int // LinkUp events less LinkDown events
-	lostTo     map[string]int // the casts that were reported as dropped or unconfirmed, by server
+	peers          map[string]membership.Member // kept from Events
+	story          map[string][]membership.EventKind
+	members        []membership.Member // kept with Updated
+	ring           *hashring.Snapshot  // kept with RingChanges
+	ownersByUpdate []string            // the owners of some keys, kept with Updated
+	ownersByChange []string            // likewise with RingChanges
+	broadcasts     map[string]int
+	links          map[string]int // LinkUp events less LinkDown events
+	lostTo         map[string]int // the casts that were reported as dropped or unconfirmed, by server
 
 	accepted, handled int // casts that this run has sent to the server "app"
 	pooled            poolCasts
@@ -98,14 +102,17 @@ func (a *audience) observe(c *membership.Cluster) *observer {
 	})
 
 	synctest.Wait() // so that the ring does not change between the next two calls
-	o.ring = c.Ring()
+	o.ring, o.ownersByChange = c.Ring(), o.owners()
+	if o.ownersByChange[0] == "" && !c.Out() && !o.config.Client {
+		o.ring = new(hashring.Snapshot)
+	}
 	changes := c.RingChanges(context.Background())
 	go func() {
 		for before, after := range changes {
-			if !before.Equal(o.ring) || before.Equal(after) {
+			if !before.Equal(o.ring) {
 				o.errorf("the ring changes do not form a chain")
 			}
-			a.locked(func() { o.ring = after })
+			a.locked(func() { o.ring, o.ownersByChange = after, o.owners() })
 		}
 	}()
 	go o.followEvents()
@@ -151,9 +158,7 @@ func (a *audience) checkViews() {
 		if !reflect.DeepEqual(o.members, members) {
 			o.errorf("Updated yields %v, want %v", o.members, members)
 		}
-		if !o.ring.Equal(o.Ring()) || o.ring.Len() != len(members) {
-			o.errorf("RingChanges does not yield the ring of %v", members)
-		}
+		o.checkOwnersLocked(len(members))
 
 		extra := maps.Clone(o.peers)
 		for _, want := range members {
@@ -169,6 +174,31 @@ func (a *audience) checkViews() {
 		for id := range extra {
 			o.errorf("the events %v leave %s in the ring", o.story[id], id)
 		}
+	}
+}
+
+// owners returns the owners of some keys.
+func (o *observer) owners() (ids []string) {
+	for key := range 20 {
+		ids = append(ids, o.Owner(strconv.Itoa(key)))
+	}
+	return ids
+}
+
+// checkOwnersLocked checks that a program which looks its keys up after each signal has their current owners.
+func (o *observer) checkOwnersLocked(members int) {
+	want := o.owners()
+	if !slices.Equal(o.ownersByUpdate, want) {
+		o.errorf("Updated yields the owners %q, want %q", o.ownersByUpdate, want)
+	}
+	if want[0] == "" && !o.Out() {
+		return // RingChanges holds the ring back while the node joins
+	}
+	if !slices.Equal(o.ownersByChange, want) {
+		o.errorf("RingChanges yields the owners %q, want %q", o.ownersByChange, want)
+	}
+	if !o.ring.Equal(o.Ring()) || o.ring.Len() != members {
+		o.errorf("RingChanges does not yield the ring of the %d members", members)
 	}
 }
 
@@ -247,7 +277,7 @@ func (o *observer) countLocked(e transport.Event) {
 func (o *observer) followUpdates() {
 	for o.runs() {
 		updated := o.Updated()
-		o.audience.locked(func() { o.members = o.Members() })
+		o.audience.locked(func() { o.members, o.ownersByUpdate = o.Members(), o.owners() })
 		select {
 		case <-updated:
 		case <-o.Kernel().Done():

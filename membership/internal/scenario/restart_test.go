@@ -7,6 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // A node that had saved only the earlier process of a member would take the later one for a possible
@@ -108,4 +109,38 @@ func TestSeedThatMayHaveMovedIsReported(t *testing.T) {
 			}
 		}
 	})
+}
+
+// n1 learns of the restart from n3, before its own dial has succeeded. Its last refusal is only moments old.
+func TestCallToAMemberThatHasJustReturnedDials(t *testing.T) {
+	seededByN3 := func(c *membership.Config) { c.Dir, c.Join = "", []string{"n3:7022"} }
+	bubble(t, clustertest.Config{Node: seededByN3}, 3, func(w *world) {
+		n1 := w.Node("n1")
+		slow := transporttest.Faults{DelayMin: 5 * time.Millisecond, DelayMax: 5 * time.Millisecond}
+		w.Network().Set("n1", "n2", slow)
+		w.Network().Set("n2", "n1", slow)
+		call := func() error {
+			_, err := genserver.Call[string](w.Context(), n1.Kernel(), "id@n2", "id", struct{}{})
+			return err
+		}
+
+		w.Node("n2").Close()
+		elapse(time.Second)
+		if call() == nil {
+			w.Fatal("a call to the stopped member succeeded")
+		}
+		result := make(chan error, 1)
+		go func() {
+			for {
+				updated := n1.Updated()
+				if m, _ := n1.Member("n2"); m.Status == membership.StatusAlive {
+					result <- call()
+					return
+				}
+				<-updated
+			}
+		}()
+		w.Restart("n2")
+		w.ok("call", <-result)
+	}, serveID)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
+	"github.com/clusterluck/clusterluck/membership/internal/search"
 	"github.com/clusterluck/clusterluck/membership/internal/seeds"
 )
 
@@ -28,6 +29,7 @@ type node struct {
 
 func (n *node) Filter(context.Context) (replica.SeedFilter, bool) { return replica.SeedFilter{}, true }
 func (n *node) Record(string) (*liveness.Rec, bool)               { return nil, false }
+func (n *node) Refresh()                                          {}
 func (n *node) Alone() bool                                       { return true }
 
 func (n *node) Rejoin(ctx context.Context, _ string, _ bool) (string, error) {
@@ -47,8 +49,8 @@ func (n *node) count(change int) {
 	n.peak = max(n.peak, n.open)
 }
 
-// search runs a newcomer's search of count seeds until stop is called.
-func search(t *testing.T, n *node, count int) (s *seeds.Search, stop func()) {
+// runSearch runs a newcomer's search of count seeds until stop is called.
+func runSearch(t *testing.T, n *node, count int) (s *seeds.Search, stop func()) {
 	var addrs []string
 	for i := range count {
 		addrs = append(addrs, fmt.Sprintf("seed%d:1", i))
@@ -57,7 +59,7 @@ func search(t *testing.T, n *node, count int) (s *seeds.Search, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s = seeds.New(finder, "self:1", true, time.Second)
+	s = seeds.New(finder, search.Config{Addr: "self:1", Newcomer: true, Period: time.Second})
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx, n, slog.New(slog.DiscardHandler)) })
@@ -70,7 +72,7 @@ func search(t *testing.T, n *node, count int) (s *seeds.Search, stop func()) {
 func TestSilentSeedsAreDialedInParallelUpToALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{delay: 5 * time.Second}
-		s, stop := search(t, n, 100)
+		s, stop := runSearch(t, n, 100)
 		time.Sleep(6 * time.Second)
 		stop()
 		if n.peak != 32 || n.open != 0 {
@@ -99,7 +101,7 @@ func TestEndOfFirstSearch(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, stop := search(t, &node{delay: tt.delay}, 3)
+				s, stop := runSearch(t, &node{delay: tt.delay}, 3)
 				defer stop()
 				tt.act(s)
 				time.Sleep(tt.wait)
@@ -112,7 +114,7 @@ func TestEndOfFirstSearch(t *testing.T) {
 }
 
 func TestNodeWithoutSeedsIsEstablished(t *testing.T) {
-	if s := seeds.New(nil, "self:1", true, time.Second); s.HasSeeds() || s.Searching() || !s.Established() {
+	if s := seeds.New(nil, search.Config{Addr: "self:1", Newcomer: true, Period: time.Second}); s.HasSeeds() || s.Searching() || !s.Established() {
 		t.Errorf("has seeds %v, searching %v, established %v", s.HasSeeds(), s.Searching(), s.Established())
 	}
 }
