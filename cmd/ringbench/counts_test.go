@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -84,6 +85,18 @@ func TestRunMixesATableOfTotalsForBounded(t *testing.T) {
 	}
 	if got, want := peak(table.String()), peak(strings.Join(requests, "")); got < want-0.02 || got > want+0.02 {
 		t.Errorf("the totals give a peak of %v, and their mixed requests %v", got, want)
+	}
+}
+
+func TestRunMixesLargeTotalsInBoundedMemory(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{"totals.csv": "key,count\na,20000000\nb,10000000\nc,5000000\n"})
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	expect(t, 0, "run --algo bounded --probes 1 --nodes 3 --only balance --keys file:totals.csv --format csv:key --count-field count")
+	runtime.ReadMemStats(&after)
+	if mb := (after.TotalAlloc - before.TotalAlloc) >> 20; mb > 120 {
+		t.Errorf("the run allocated %d MB for 35 million requests", mb)
 	}
 }
 

@@ -5,9 +5,13 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 )
+
+// helpWidth is the column at which flag descriptions wrap.
+const helpWidth = 100
 
 const precedenceHelp = `Flags can also be set in the environment or in a JSON config file, for one command or
 for all. In order of precedence: the command line, RINGBENCH_<COMMAND>_<FLAG> (with
@@ -42,8 +46,8 @@ func help(cmd *cobra.Command, _ []string) {
 	section("Examples:\n", cmd.Example)
 	section("Usage:\n  ", usage)
 	section("Commands:\n", commands.String())
-	section("Flags:\n", cmd.LocalFlags().FlagUsagesWrapped(100))
-	section("Global Flags:\n", cmd.InheritedFlags().FlagUsagesWrapped(100))
+	section("Flags:\n", flagUsages(cmd.LocalFlags()))
+	section("Global Flags:\n", flagUsages(cmd.InheritedFlags()))
 	section("", details)
 	if cmd.HasParent() {
 		section("", `See "ringbench --help" for config files, environment variables and exit codes.`)
@@ -54,3 +58,20 @@ func help(cmd *cobra.Command, _ []string) {
 	}
 	fmt.Fprintln(cmd.OutOrStdout(), strings.Join(parts, "\n\n"))
 }
+
+// flagUsages describes some flags, and shows a switch without the suffix [=true|false].
+func flagUsages(flags *pflag.FlagSet) string {
+	shown := pflag.FlagSet{SortFlags: flags.SortFlags}
+	flags.VisitAll(func(f *pflag.Flag) {
+		plain := *f
+		if f.Value.Type() == "bool" {
+			plain.Value = plainSwitch{f.Value}
+		}
+		shown.AddFlag(&plain)
+	})
+	return shown.FlagUsagesWrapped(helpWidth)
+}
+
+// A plainSwitch hides the method IsBoolFlag, for which pflag adds the suffix. Removing that from the text would leave
+// the descriptions aligned and wrapped for it.
+type plainSwitch struct{ pflag.Value }

@@ -142,8 +142,18 @@ func TestInputCannotForgeOutput(t *testing.T) {
 	if stdout, _ := expect(t, 0, "report r.json r.json --output json"); strings.Contains(stdout, "\u009b") {
 		t.Error("report prints a control character")
 	}
-	_, stderr := expect(t, 0, "plan --from pool.yml --to pool.yml --from-scheme twemproxy --keys seq:n=5")
+	_, stderr := expect(t, 2, "plan --from pool.yml --to pool.yml --from-scheme twemproxy --keys seq:n=5")
 	if !strings.Contains(stderr, `modula\nall is well`) {
 		t.Errorf("got %q, want the line break escaped", stderr)
 	}
+}
+
+func TestPlanRefusesAPoolWhoseHashItLacks(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{"pool.yml": "p:\n  hash: crc32\n  servers: [a:11:1, b:11:1]\n"})
+	const plan = "plan --from pool.yml --to pool.yml --keys seq:n=5 --from-scheme twemproxy"
+	if _, stderr := expect(t, 2, plan); !strings.Contains(stderr, "the pool has hash crc32") {
+		t.Errorf("got %q, want the cause", stderr)
+	}
+	expect(t, 0, plan+":hash=md5")
 }

@@ -108,7 +108,14 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 		e.note("%s: the file's ring options do not apply to scheme %v", t.Name, o.Scheme)
 	}
 	if t.System.Scheme == o.Scheme {
-		o, scheme = e.configured(t, o, scheme)
+		if t.Unlike != "" {
+			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: %s", t.Name, o.Scheme, t.Unlike)
+		}
+		if t.UnknownHash != "" && !strings.Contains(scheme, "hash=") { // an option on the command line replaces it
+			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: the pool has hash %s, not fnv1a_64 or md5",
+				t.Name, o.Scheme, t.UnknownHash)
+		}
+		o, scheme = configured(t, o, scheme)
 	}
 	if err := memory.Check(algo.TableBytes(o, len(t.Nodes), t.Size().Weight)); err != nil {
 		return plan.Placement{}, cli.Usagef("%s: scheme %s: %w", t.Name, scheme, err)
@@ -126,10 +133,7 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 
 // configured returns the options of a scheme whose own configuration file t was read
 // from, and their spec. Options on the command line take precedence.
-func (e *env) configured(t *topology.Topology, o compat.Options, spec string) (compat.Options, string) {
-	if t.Unlike != "" {
-		e.note("%s: warning: scheme %v does not reproduce this configuration: %s", t.Name, o.Scheme, t.Unlike)
-	}
+func configured(t *topology.Topology, o compat.Options, spec string) (compat.Options, string) {
 	inherit := func(option, value string) bool {
 		if strings.Contains(spec, option+"=") {
 			return false

@@ -65,7 +65,7 @@ func (p *parser) twemproxy() error {
 	t := &p.top
 	t.Form, t.how, t.System = Config, strings.TrimSpace("the twemproxy pool "+name), compat.Options{Scheme: compat.Twemproxy, Tag: pool.Tag}
 	if pool.Hash != "" && t.System.Hash.UnmarshalText([]byte(pool.Hash)) != nil {
-		t.Unlike = "the pool has hash " + pool.Hash + ", not fnv1a_64 or md5"
+		t.UnknownHash = pool.Hash
 	}
 	if cmp.Or(pool.Distribution, "ketama") != "ketama" {
 		t.Unlike = "the pool has distribution " + pool.Distribution + ", not ketama"
