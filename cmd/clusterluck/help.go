@@ -37,7 +37,7 @@ var builtinExamples = map[string]string{
 func help(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	if cmd.Hidden { // it has no purpose or examples to show
-		fmt.Fprint(w, cmd.UsageString())
+		fmt.Fprintf(w, "Usage:\n  %s\n\nFlags:\n%s", cmd.UseLine(), flagUsages(cmd.Flags()))
 		return
 	}
 	fmt.Fprintf(w, "%s%s.\n", strings.ToUpper(cmd.Short[:1]), cmd.Short[1:])
@@ -62,14 +62,31 @@ func help(cmd *cobra.Command, _ []string) {
 		writeCommands(w, cmd, g.ID, g.Title)
 	}
 	writeCommands(w, cmd, "", "Commands:")
-	fmt.Fprintf(w, "\nFlags:\n%s", cmd.LocalFlags().FlagUsagesWrapped(helpWidth))
+	fmt.Fprintf(w, "\nFlags:\n%s", flagUsages(cmd.LocalFlags()))
 	if !cmd.HasParent() {
 		fmt.Fprintf(w, "\n%s\n%s", settingsHelp, cli.ExitCodes)
 		return
 	}
-	fmt.Fprintf(w, "\nGlobal Flags:\n%s", cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
+	fmt.Fprintf(w, "\nGlobal Flags:\n%s", flagUsages(cmd.InheritedFlags()))
 	fmt.Fprint(w, "\nSee clusterluck --help for environment variables, the config file and exit codes.\n")
 }
+
+// flagUsages describes some flags, and shows a switch without the suffix [=true|false].
+func flagUsages(flags *pflag.FlagSet) string {
+	shown := pflag.FlagSet{SortFlags: flags.SortFlags}
+	flags.VisitAll(func(f *pflag.Flag) {
+		plain := *f
+		if f.Value.Type() == "bool" {
+			plain.Value = plainSwitch{f.Value}
+		}
+		shown.AddFlag(&plain)
+	})
+	return shown.FlagUsagesWrapped(helpWidth)
+}
+
+// A plainSwitch hides the method IsBoolFlag, for which pflag adds the suffix. Removing that from the text would leave
+// the descriptions aligned and wrapped for it.
+type plainSwitch struct{ pflag.Value }
 
 // writeCommands lists the subcommands in a group. It writes nothing for an empty group.
 func writeCommands(w io.Writer, cmd *cobra.Command, group, title string) {

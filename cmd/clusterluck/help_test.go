@@ -20,6 +20,9 @@ func TestHelpStartsWithPurposeAndExamples(t *testing.T) {
 		if !start.MatchString(stdout) {
 			t.Errorf("the help of %s does not start with its purpose and examples:\n%s", path, stdout)
 		}
+		if strings.Contains(stdout, "[=true") || strings.Contains(stdout, "(default false)") {
+			t.Errorf("the help of %s shows a value for a switch:\n%s", path, stdout)
+		}
 		want := 0
 		if !cmd.HasParent() {
 			want = 1

@@ -42,8 +42,8 @@ func (e *Env) Accept(cmd *cobra.Command) error {
 	if err := Fill(&e.Finder, cmd.Flags()); err != nil {
 		return err
 	}
-	for _, key := range file.Unknown(cmd.Root()) {
-		e.Note("%s: %q is neither a flag nor a command section", file.Path, key)
+	for _, warning := range file.Unknown(cmd.Root()) {
+		e.Note("%s: %s", file.Path, warning)
 	}
 	for _, warning := range settings.UnknownVariables(e.Environ, cmd.Root()) {
 		e.warnAtStart(cmd, warning)

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -9,28 +10,49 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// Unknown returns, in sorted order, the keys of the file that are neither a command's section
-// nor a flag of any command. These are usually typos.
-func (c *Config) Unknown(root *cobra.Command) (keys []string) {
-	known := map[string]bool{contextKey: true, contextsKey: true}
+// Unknown returns a warning, in sorted order, for each key of the file that has no effect. These are usually typos.
+// A key at the top level must be a command's section or a flag of any command, one in a section must be a flag of
+// that command, and one in a context must be a flag of any.
+func (c *Config) Unknown(root *cobra.Command) (warnings []string) {
+	byName := make(map[string][]*cobra.Command) // a section serves all commands of its name
+	var all []*cobra.Command
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
+		all = append(all, cmd)
 		for _, sub := range cmd.Commands() {
-			known[sub.Name()] = known[sub.Name()] || isObject(c.top[sub.Name()])
+			byName[sub.Name()] = append(byName[sub.Name()], sub)
 			visit(sub)
-		}
-		for key := range c.top {
-			known[key] = known[key] || cmd.Flag(key) != nil || cmd.PersistentFlags().Lookup(key) != nil
 		}
 	}
 	visit(root)
-	for key := range c.top {
-		if !known[key] {
-			keys = append(keys, key)
+
+	check := func(in object, commands []*cobra.Command, format, name string) {
+		for key := range in {
+			if !hasFlag(commands, key) {
+				warnings = append(warnings, fmt.Sprintf(format, key, name))
+			}
 		}
 	}
-	slices.Sort(keys)
-	return keys
+	for key, raw := range c.top {
+		// Finder.Fill reports a value that should be an object.
+		switch in, _ := c.top.object(key); {
+		case key == contextsKey:
+			for name := range in {
+				context, _ := in.object(name)
+				check(context, all, "%q in the context %q is not a flag", name)
+			}
+		case byName[key] != nil && isObject(raw):
+			check(in, byName[key], "%q in the section %q is not a flag of that command", key)
+		case key != contextKey && !hasFlag(all, key):
+			warnings = append(warnings, fmt.Sprintf("%q is neither a flag nor a command section", key))
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}
+
+func hasFlag(commands []*cobra.Command, name string) bool {
+	return slices.ContainsFunc(commands, func(cmd *cobra.Command) bool { return cmd.Flag(name) != nil })
 }
 
 // UnknownVariables returns a warning for each CLUSTERLUCK_ variable in environ that sets no flag
