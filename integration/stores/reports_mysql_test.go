@@ -2,8 +2,6 @@
 
 package stores_test
 
-//lint:file-ignore SA1019 Claim is deprecated, but must keep working.
-
 import (
 	"context"
 	"crypto/rand"

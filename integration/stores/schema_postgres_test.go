@@ -2,8 +2,6 @@
 
 package stores_test
 
-//lint:file-ignore SA1019 Claim is deprecated, but TxStore requires it.
-
 import (
 	"context"
 	"database/sql"

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"iter"
@@ -238,6 +239,18 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 	return err
 }
 
+// PauseTemporarily is like [Admin.Pause] for the duration of a task, such as an import. The function that it returns
+// ends the pause, unless the kind was paused before, or has been paused again since. That function is valid after an
+// error too, and has the errors of [Admin.Resume]. Without a call of it, the pause lasts until Resume.
+func (a Admin) PauseTemporarily(ctx context.Context, kind string) (resume func(context.Context) error, _ error) {
+	q := admin.Request{Kind: kind, Name: rand.Text()}
+	_, err := a.do(ctx, admin.PauseEvent, q)
+	return func(ctx context.Context) error {
+		_, err := a.do(ctx, admin.ResumeEvent, q)
+		return err
+	}, err
+}
+
 // Paused reports whether a kind is paused. It makes the hosts read that from their store, so unlike Stats.Paused
 // it sees a recent [StoreAdmin.Pause]. The error wraps [ErrIncomplete] if no host could.
 func (a Admin) Paused(ctx context.Context, kind string) (bool, error) {
@@ -263,16 +276,6 @@ func (a Admin) Paused(ctx context.Context, kind string) (bool, error) {
 		return false, reloadErr
 	}
 	return false, nil
-}
-
-// UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used
-// the old one. A kind with Handlers does the same to its store in [Start], so no upgrade needs this step.
-//
-// The error wraps [ErrOldHost] if a live host cannot use the current format, and [ErrIncomplete] if one did not
-// answer. UpgradeStore changes nothing until all have answered, and can be repeated.
-func (a Admin) UpgradeStore(ctx context.Context) (changed bool, err error) {
-	r, err := a.do(ctx, admin.FormatEvent, admin.Request{})
-	return r.Count > 0, err
 }
 
 func (a Admin) do(ctx context.Context, event string, q admin.Request) (admin.Reply, error) {

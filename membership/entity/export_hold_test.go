@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"strings"
 	"testing"
@@ -13,7 +14,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -142,48 +142,155 @@ func TestExportFailsIfAHostStartsUnlessPaused(t *testing.T) {
 	}
 }
 
-func TestExportBesideAHostWithoutHoldsNeedsAPause(t *testing.T) {
-	withDeployment(t, storeMode, func(t *testing.T, d *deployment) {
-		deploy(d, billings(new(lineLog)))
-		old, paused := d.nodes[1], false
-		gateway, err := genserver.Start(old.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
-			genserver.Handle(s, admin.PauseEvent, func(context.Context, genserver.From, admin.Request) (admin.Reply, error) {
-				paused = true
-				return admin.Reply{}, nil
-			})
-			genserver.Handle(s, admin.QuietEvent, func(context.Context, genserver.From, admin.Request) (r admin.Reply, _ error) {
-				if !paused {
-					r.Outcome = protocol.OutcomeOf(transport.ErrBadRequest)
+// withoutJournals returns an Admin whose requests find no journals, as in a cluster of the last release.
+func (b *bank) withoutJournals() entity.Admin {
+	old := b.Add("old")
+	b.succeed(old.Meet(b.t.Context(), b.Node("n1").Addr()))
+	current := admin.Client{Kernel: old.Kernel(), Node: "n1"}
+	gateway, err := genserver.Start(old.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
+		for _, event := range []string{admin.HoldEvent, admin.RenewHoldEvent, admin.ReleaseHoldEvent, admin.QuietEvent, admin.PendingEvent} {
+			genserver.Handle(s, event, func(ctx context.Context, from genserver.From, q admin.Request) (admin.Reply, error) {
+				if q.Local {
+					return admin.Reply{Outcome: protocol.OutcomeOf(protocol.ErrNotHosted)}, nil
 				}
-				return r, nil
+				return genserver.Async(ctx, from, func(ctx context.Context) (admin.Reply, error) {
+					r, _ := current.Do(ctx, event, q)
+					r.Count = 0
+					return r, nil
+				})
 			})
-			return nil
-		})
-		d.must(err)
-		defer gateway.Kill()
-		const key = "$clusterluck/entity/plan"
-		self, _ := d.nodes[0].Member(d.nodes[0].ID())
-		d.must(old.SetMetaKeys(t.Context(), map[string]string{key: self.Meta[key]}))
-		elapse(5 * time.Second)
-
-		_, err = d.export(entity.ExportOptions{})
-		if !errors.Is(err, entity.ErrOldHost) || !strings.Contains(err.Error(), `pause kind "plan" before`) {
-			t.Errorf("without a pause: got the error %v", err)
 		}
-		d.must(d.Pause(t.Context(), "plan"))
-		_, err = d.export(entity.ExportOptions{})
-		d.must(err)
+		for _, event := range []string{admin.ExportEvent, protocol.ScanEvent} {
+			genserver.HandleStream(s, event, func(_ context.Context, _ genserver.From, q admin.Request, _ io.Reader) (struct{}, io.Reader, error) {
+				m := genserver.Message{Ref: protocol.AdminServer + "@n1", Event: event, Value: q}
+				return genserver.OpenStream[struct{}](b.t.Context(), old.Kernel(), m)
+			})
+		}
+		return nil
+	})
+	b.succeed(err)
+	b.t.Cleanup(gateway.Kill)
+	elapse(5 * time.Second)
+	return b.operator("old")
+}
+
+func TestExportWithoutJournalsFailsOnlyIfAMessageIsSent(t *testing.T) {
+	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		old := b.withoutJournals()
+		b.deposit("a", 5, 5)
+		finish := beginExport(t, old, "account")
+		b.deposit("a", 5, 10)
+		b.succeed(finish())
+
+		finish = beginExport(t, old, "account")
+		b.pay("a", "b", 5)
+		if err := finish(); !errors.Is(err, entity.ErrIncomplete) || !errors.Is(err, entity.ErrOldHost) {
+			t.Errorf("got the error %v, want ErrIncomplete and ErrOldHost", err)
+		}
 	})
 }
 
-// exportedTotal returns the sum of the balances in a default export.
+// A pause keeps a new host from delivering, but its keys can send.
+func TestPausedExportFailsIfANewHostSends(t *testing.T) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		b.pause()
+		finish := beginExport(t, b.admin(), "account")
+		newcomer := b.Add("n3")
+		b.succeed(newcomer.Meet(t.Context(), b.Node("n1").Addr()))
+		b.start(newcomer)
+		elapse(2 * time.Second)
+		b.flood(b.keyOf("n3"), "b", 1)
+		if err := finish(); !errors.Is(err, entity.ErrIncomplete) {
+			t.Errorf("got the error %v, want ErrIncomplete", err)
+		}
+	})
+}
+
+func TestStalledExportEndsItsHoldAndFails(t *testing.T) {
+	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		finish := beginExport(t, b.admin(), "account")
+		b.pay("a", "b", 5)
+		elapse(110 * time.Second)
+		b.wantBalance("b", 0)
+		if held := b.hosts["n1"].Stats().ExportHold; held < 110*time.Second {
+			t.Errorf("ExportHold = %v, want at least 110s", held)
+		}
+
+		elapse(50 * time.Second)
+		b.wantBalance("b", 5)
+		if held := b.hosts["n1"].Stats().ExportHold; held != 0 {
+			t.Errorf("ExportHold = %v after the stall, want 0", held)
+		}
+		if err := finish(); !errors.Is(err, entity.ErrIncomplete) || !strings.Contains(err.Error(), "no progress") {
+			t.Errorf("got the error %v, want ErrIncomplete with the cause", err)
+		}
+	})
+}
+
+func TestTemporaryPauseEndsOnlyIfItIsTheOnlyOne(t *testing.T) {
+	for name, tt := range map[string]struct{ before, during bool }{"alone": {}, "before": {before: true}, "during": {during: true}} {
+		t.Run(name, func(t *testing.T) {
+			withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				if tt.before {
+					b.pause()
+				}
+				resume, err := b.admin().PauseTemporarily(t.Context(), "account")
+				b.succeed(err)
+				if tt.during {
+					b.pause()
+				}
+				b.succeed(resume(t.Context()))
+				for id, h := range b.hosts {
+					if got, want := h.Stats().Paused, tt.before || tt.during; got != want {
+						t.Errorf("%s: Paused = %t, want %t", id, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The store must not take the second pause for a sign that delivery has resumed in between.
+func TestPauseDuringAnImportSkipsNoMessage(t *testing.T) {
+	var messages []entity.Item[any]
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.pause()
+		b.flood("a", "b", 2)
+		for x, err := range b.admin().Export(t.Context(), []string{"account"}, entity.ExportOptions{}) {
+			b.succeed(err)
+			if x.Message != nil {
+				messages = append(messages, entity.Item[any]{Key: x.Key, State: x})
+			}
+		}
+	})
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		_, err := b.admin().PauseTemporarily(t.Context(), "account")
+		b.succeed(err)
+		for _, m := range messages {
+			_, err := b.admin().Import(t.Context(), "account", []entity.Item[any]{m}, entity.ImportOptions{})
+			b.succeed(err)
+			b.pause()
+		}
+		b.resume()
+		elapse(15 * time.Second)
+		b.wantBalance("b", 2)
+	})
+}
+
+// exportedTotal returns the sum of the balances and the deposits in a default export.
 func (b *bank) exportedTotal() (total int, _ error) {
 	for x, err := range b.admin().Export(b.t.Context(), []string{"account"}, entity.ExportOptions{}) {
 		if err != nil {
 			return total, err
 		}
 		var a account
-		b.succeed(wire.Unmarshal(x.State.(entity.CBOR), &a))
+		if x.Message != nil {
+			b.succeed(decodeMessage(x, &a.Balance))
+		} else {
+			b.succeed(wire.Unmarshal(x.State.(entity.CBOR), &a))
+		}
 		total += a.Balance
 	}
 	return total, nil
@@ -221,8 +328,8 @@ func TestExportInMemorySucceedsWhileMessagesFlow(t *testing.T) {
 		elapse(time.Second)
 
 		began := time.Now()
-		if _, err := b.exportedTotal(); err != nil || time.Since(began) > 5*time.Second {
-			t.Errorf("the export took %v, with the error %v", time.Since(began), err)
+		if total, err := b.exportedTotal(); total != 1000 || err != nil || time.Since(began) > 5*time.Second {
+			t.Errorf("the export took %v, with a total of %d and the error %v", time.Since(began), total, err)
 		}
 		<-done
 	})
@@ -262,7 +369,7 @@ func TestPausedNeedsOneHostThatReadsTheStore(t *testing.T) {
 	})
 }
 
-// The previous release replies with nothing but ErrIncomplete if a host is down, even if the others have answered.
+// A reply has ErrIncomplete if a host is down, even if the others have answered.
 func TestPausedToleratesAnIncompleteReply(t *testing.T) {
 	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		b.pause()

@@ -14,7 +14,7 @@ import (
 const maxExportHops = 8
 
 // awaitMessages waits until the kinds in memory have delivered their pending messages, and those that follow from them.
-// An export cannot include such messages, so it must find their effects in the states.
+// The export of an idle service then has only states. That of a busy one also has the messages that are newer.
 func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	deadline := time.Now().Add(x.wait())
 	var awaited map[string]bool // the messages of the current hop, by ID

@@ -1,7 +1,5 @@
 package entity_test
 
-//lint:file-ignore SA1019 Claim is deprecated, but must keep working.
-
 import (
 	"bytes"
 	"context"

@@ -3,15 +3,12 @@ package entity_test
 import (
 	"context"
 	"errors"
-	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -53,15 +50,9 @@ func (m *billingModel) export(ctx context.Context, a entity.Admin, during func()
 // exportedInvoices returns the invoices that x has paid, or will pay after an import.
 func exportedInvoices(x entity.Exported) ([]int, error) {
 	if x.Message != nil {
-		var (
-			message admin.ExportedMessage
-			body    protocol.MessageBody
-			b       bill
-		)
-		messageErr := wire.Unmarshal(x.Message[:len(x.Message)-crc32.Size], &message)
-		bodyErr := wire.Unmarshal(message.Body, &body)
-		billErr := wire.Unmarshal(body.Argument(), &b)
-		return []int{b.Invoice}, errors.Join(messageErr, bodyErr, billErr)
+		var b bill
+		err := decodeMessage(x, &b)
+		return []int{b.Invoice}, err
 	}
 	if x.State == nil {
 		return nil, nil

@@ -12,8 +12,6 @@ import (
 )
 
 // Claim implements [entity.TxStore].
-//
-// Deprecated: Use [Store.Upcoming] and [Store.Reschedule], which tell a waiting row from a failed one.
 func (s *Store) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
 	return sqlbase.Claim(ctx, s, kind, limit)
 }

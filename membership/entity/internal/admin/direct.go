@@ -62,7 +62,7 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 	case RetryAllEvent:
 		r.Count, err = d.Queue.RetryFailed(ctx)
 	case PauseEvent, ResumeEvent:
-		err = store.WritePause(ctx, d.Records, q.Kind, event == PauseEvent)
+		_, err = store.WritePause(ctx, d.Records, q.Kind, event == PauseEvent, q.Name)
 	default:
 		err = transport.ErrNoHandler
 	}

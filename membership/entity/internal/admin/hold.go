@@ -12,7 +12,8 @@ import (
 
 // The events with which an export suspends delivery. Request.Name is the ID of its hold.
 const (
-	// HoldEvent begins a hold. Reply.Hosts names the hosts that have it.
+	// HoldEvent begins a hold. Reply.Hosts names the hosts that have it, and Reply.Count counts those of them
+	// that serve [JournalEvent].
 	HoldEvent = "hold"
 
 	// RenewHoldEvent extends a hold by pause.HoldTime.
@@ -23,6 +24,7 @@ const (
 
 	// QuietEvent returns when the hosts of a kind have finished their messages and alarms. Each must have the
 	// hold, or be paused if the request names none. Reply.Hosts names the hosts that have appeared during the hold.
+	// A host also waits for the attempts of the messages in its memory to Request.Kinds.
 	QuietEvent = "quiet"
 )
 
@@ -38,7 +40,7 @@ func (h *Host) handleHold(_ context.Context, q Request) (Reply, error) {
 	if h.Pause != nil {
 		h.Pause.Hold(q.Name)
 	}
-	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}}, nil
+	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}, Count: 1}, nil
 }
 
 func (h *Host) handleRenewHold(_ context.Context, q Request) (Reply, error) {
@@ -67,8 +69,13 @@ func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 		return Reply{}, fmt.Errorf("kind %q may have delivered messages, because its host has started during the export, or has lost contact with it", h.Kind)
 	}
 
+	if err := h.Messages.AwaitAttempts(ctx, q.Kinds); err != nil {
+		return Reply{}, err
+	}
+
+	// An alarm in memory affects only its own key, as a call does, so only the rows of a store need to end.
 	var backoff flow.Backoff
-	for h.Outbox.Delivering() {
+	for h.StoreID != "" && h.Outbox.Delivering() {
 		if !backoff.Wait(ctx, flow.PollMax, nil) {
 			return Reply{}, fmt.Errorf("%w: a message or an alarm of kind %q is still running", transport.ErrTimeout, h.Kind)
 		}

@@ -24,11 +24,11 @@ func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Repl
 }
 
 func (h *Host) handlePause(ctx context.Context, q Request) (Reply, error) {
-	return Reply{}, h.setPaused(ctx, true, q.At)
+	return Reply{}, h.setPaused(ctx, true, q)
 }
 
 func (h *Host) handleResume(ctx context.Context, q Request) (Reply, error) {
-	return Reply{}, h.setPaused(ctx, false, q.At)
+	return Reply{}, h.setPaused(ctx, false, q)
 }
 
 func (h *Host) handleReloadPause(ctx context.Context, _ Request) (Reply, error) {
@@ -40,9 +40,9 @@ func (h *Host) handleReloadPause(ctx context.Context, _ Request) (Reply, error) 
 	return Reply{}, nil
 }
 
-func (h *Host) setPaused(ctx context.Context, paused bool, at int64) error {
+func (h *Host) setPaused(ctx context.Context, paused bool, q Request) error {
 	if h.Pause == nil {
 		return fmt.Errorf("%w: kind %q has no Handlers, and so neither messages nor alarms", transport.ErrBadRequest, h.Kind)
 	}
-	return h.Pause.Set(ctx, paused, at)
+	return h.Pause.Set(ctx, paused, q.Name, q.At)
 }

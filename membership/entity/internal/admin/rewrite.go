@@ -33,8 +33,7 @@ type Schema struct {
 	Documents bool   `cbor:"3,keyasint,omitempty"`
 	Alarms    int    `cbor:"4,keyasint,omitempty"` // their number
 
-	// CountsAlarms reports that Alarms is valid. Every host sets it, and the previous release compares
-	// Alarms only then. The tokens of store format 1 lack both.
+	// CountsAlarms reports that Alarms is valid. Every host sets it. The tokens of store format 1 lack both.
 	CountsAlarms bool `cbor:"5,keyasint,omitempty"`
 }
 

@@ -15,7 +15,7 @@
 //
 // An attempt is in doubt if its caller cannot tell whether it has committed, or still will.
 //
-// Each committer has one lock. Under it, the committer calls only [Alarms] and InMemory.Send. The
+// Each committer has one lock. Under it, the committer calls only [Alarms], [Journals] and InMemory.Send. The
 // table calls [Committer.State] under its own lock, so that is taken first.
 //
 // # Cached records

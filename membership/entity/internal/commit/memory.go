@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"time"
@@ -13,7 +14,8 @@ import (
 
 // InMemory is the [Mode] of a host without a store.
 type InMemory struct {
-	Alarms Alarms
+	Alarms   Alarms
+	Journals *Journals
 
 	// Send queues the messages of a run, all or none. The error is ErrFull if there are too many.
 	Send func(messages []store.Message, fromDelivery bool) error
@@ -152,7 +154,11 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 		return ErrRevoked
 	}
 	if len(r.Messages) > 0 { // first, because only this step can fail
-		if err := c.mode.Send(r.Messages, r.Delivery); err != nil {
+		// An export that reads the key after this call has to wait for the lock, and so finds the new state.
+		s := c.mode.Journals.beginSend(c.key, r.Messages, c.recordLocked)
+		err := c.mode.Send(r.Messages, r.Delivery)
+		c.mode.Journals.endSend(s, nil)
+		if err != nil {
 			return err
 		}
 	}
@@ -168,6 +174,11 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 	c.committed = r.Snapshot
 	r.SaveAlarms(&c.meta)
 	return nil
+}
+
+// recordLocked returns a copy of the committed state, whose buffer the activation reuses.
+func (c *memoryCommitter) recordLocked() (store.Record, error) {
+	return store.Record{State: bytes.Clone(c.committed.State)}, nil
 }
 
 func (c *memoryCommitter) Acknowledge(uint64, uint64) {}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -13,6 +14,12 @@ import (
 const (
 	pausePrefix = "paused/"
 	pausedState = "paused"
+)
+
+// The metadata of a pause is empty, or begins with one of these. Both are part of the stored format.
+const (
+	ownerPrefix = "owner " // precedes the owner of a temporary pause
+	sincePrefix = "since " // precedes the version at which a pause began that was temporary then
 )
 
 // BelongsInCopy reports whether a record of [OwnKind] describes a kind, as its pause and its errors do, rather
@@ -65,25 +72,73 @@ func TouchPause(ctx context.Context, b Backend, kind string) (paused bool, _ err
 	return paused, nil
 }
 
-// WritePause pauses or resumes the delivery to a kind. After an error, it may have done so.
-func WritePause(ctx context.Context, b Backend, kind string, paused bool) error {
+// NextPause returns a kind's pause and its owner after a request, which may have an owner too.
+//
+// A pause with an owner is temporary, as for an import. A resumption with an owner ends only that owner's pause. Any
+// other request for a pause takes it over, so that it lasts until a resumption without an owner.
+func NextPause(wasPaused bool, oldOwner string, paused bool, owner string) (isPaused bool, newOwner string) {
+	switch {
+	case paused && (!wasPaused || owner == oldOwner):
+		return true, owner
+	case paused:
+		return true, ""
+	case wasPaused && owner != "" && owner != oldOwner:
+		return true, oldOwner
+	}
+	return false, ""
+}
+
+// WritePause applies [NextPause] to the record of a kind, and reports whether the kind is paused afterward. After an
+// error, it may have done so.
+func WritePause(ctx context.Context, b Backend, kind string, paused bool, owner string) (isPaused bool, _ error) {
 	limit := 2 * TimeoutOf(b) // for a read and a write
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	state := "resumed"
-	if paused {
-		state = pausedState
-	}
 	for {
 		r, err := b.Fetch(ctx, pausePrefix+kind)
-		if err == nil && string(r.State) != state {
-			_, err = b.Commit(ctx, Commit{Key: pausePrefix + kind, Old: r.Version, State: []byte(state)})
+		state, meta := nextPauseRecord(r, paused, owner)
+		if err == nil && (string(r.State) != state || string(r.Meta) != meta) {
+			c := Commit{Key: pausePrefix + kind, Old: r.Version, State: []byte(state)}
+			if meta != "" {
+				c.Meta = []byte(meta)
+			}
+			_, err = b.Commit(ctx, c)
 		}
 		switch {
 		case err == nil:
-			return nil
+			return state == pausedState, nil
 		case !errors.Is(err, protocol.ErrConflict) || ctx.Err() != nil: // all hosts of the kind write at once
-			return fmt.Errorf("%w: %v", protocol.ErrStore, describe(ctx, err, limit))
+			return false, fmt.Errorf("%w: %v", protocol.ErrStore, describe(ctx, err, limit))
 		}
 	}
+}
+
+// nextPauseRecord returns the state and the metadata that replace those of r.
+func nextPauseRecord(r Record, paused bool, owner string) (state, meta string) {
+	wasPaused := string(r.State) == pausedState
+	oldOwner, owned := strings.CutPrefix(string(r.Meta), ownerPrefix)
+	if !owned {
+		oldOwner = ""
+	}
+
+	paused, owner = NextPause(wasPaused, oldOwner, paused, owner)
+	switch {
+	case !paused:
+		return "resumed", ""
+	case owner != "":
+		return pausedState, ownerPrefix + owner
+	case !wasPaused:
+		return pausedState, ""
+	case owned:
+		return pausedState, sincePrefix + pausedSince(r)
+	}
+	return pausedState, string(r.Meta)
+}
+
+// pausedSince returns the version at which the pause in r began.
+func pausedSince(r Record) string {
+	if version, ok := strings.CutPrefix(string(r.Meta), sincePrefix); ok {
+		return version
+	}
+	return strconv.FormatUint(r.Version, 10)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
@@ -28,7 +27,7 @@ func BeginRestore(ctx context.Context, b Backend, kind, source string) (undelive
 	if string(pause.State) != pausedState {
 		return false, fmt.Errorf("kind %q must be paused while its messages are imported", kind)
 	}
-	key, version := restoredPrefix+kind+"/"+source, strconv.FormatUint(pause.Version, 10)
+	key, version := restoredPrefix+kind+"/"+source, pausedSince(pause)
 	_, err = b.Commit(ctx, Commit{Key: key, State: []byte(version)})
 	if err != nil && !errors.Is(err, protocol.ErrConflict) {
 		return false, NoEffect(err)

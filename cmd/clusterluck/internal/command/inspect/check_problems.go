@@ -87,6 +87,7 @@ var problems = []problem{
 	{severity: stuck, found: diagnosed("unserved"), exit: "messages or alarms wait for a kind without a host"},
 	listing(mentioned, "overloaded", func(r *checkReply) []string { return r.NodesWith("overload") }),
 	listing(mentioned, "paused kinds", func(r *checkReply) []string { return r.Paused }),
+	{severity: mentioned, phrase: "an export suspends delivery", found: diagnosed("export-hold")},
 	listing(mentioned, "without a zone", func(r *checkReply) []string { return r.WithoutZone }),
 }
 

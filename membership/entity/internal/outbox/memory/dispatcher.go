@@ -27,6 +27,9 @@ type Dispatcher struct {
 	router  *route.Router                          // of the host's kind
 	deliver func(context.Context, *Delivery) error // deliverMessage, except in tests
 
+	// Moved, if not nil, is called when messages enter or leave by a parcel. It may not call the dispatcher.
+	Moved func()
+
 	// mu guards the fields below and the deliveries.
 	mu       sync.Mutex
 	messages Pool                 // sent by this host's entities
@@ -150,6 +153,7 @@ func (x *Dispatcher) startLocked(deliveries []*Delivery) {
 		ctx, cancel := context.WithCancel(x.Life)
 		d.Cancel = cancel
 		d.inFlight = true
+		d.started++
 		d.Attempts = d.Backoff.Failures + 1
 		go func() {
 			defer cancel()

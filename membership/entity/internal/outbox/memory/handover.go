@@ -45,6 +45,7 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		}
 	}
 	x.handOverLocked(detached)
+	x.noteMoved(parcel)
 	return parcel
 }
 
@@ -96,6 +97,7 @@ func (x *Dispatcher) Reattach(parcel []protocol.ParcelMessage) {
 
 // adoptLocked attempts each message at once, unless its handler has postponed it. If that fails, its backoff continues.
 func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
+	x.noteMoved(parcel)
 	now := time.Now()
 	for _, m := range parcel {
 		if x.accepted[m.ID] != nil {
@@ -114,5 +116,11 @@ func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
 		d.Err = protocol.RetryAfter(m.Wait)
 		x.holdLocked(d, math.MaxInt)
 		x.backOffLocked(d, m.Wait)
+	}
+}
+
+func (x *Dispatcher) noteMoved(parcel []protocol.ParcelMessage) {
+	if len(parcel) > 0 && x.Moved != nil {
+		x.Moved()
 	}
 }

@@ -22,6 +22,7 @@ type Delivery struct {
 	Backoff  policy.Backoff // counts the earlier attempts; the Attempts of Message include the running one
 	Err      error          // of the last attempt
 	inFlight bool           // an attempt has begun, and not ended
+	started  uint64         // counts the attempts that have begun
 	ticket   uint64         // of the turn for the next attempt, if any
 
 	DueAgain time.Time // after a failed attempt

@@ -1,0 +1,221 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+)
+
+// scanBatchBytes is the size of the states in memory that share one update of the journal.
+const scanBatchBytes = 1 << 20
+
+// A cut is the part of an export that has every message exactly once: in its queue, or in its effect on a state.
+//
+//  1. It suspends the delivery to all its kinds, and waits for the running handlers. No message ends from then on.
+//  2. The hosts begin their journals, by which the cut undoes each send from then on.
+//  3. It reads the states, and then the messages.
+//  4. It checks that the hold has lasted, and that no send has escaped the journals.
+type cut struct {
+	*exporter
+	stores   [][]string // the kinds of each store
+	inMemory []string
+
+	hold    *exportHold
+	journal *exportJournal
+	initial messageSet // the stored messages before the states were read
+	final   messageSet // those that were exported
+}
+
+// exportCut exports the kinds with handlers in some stores, and some kinds in memory.
+func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []string) error {
+	c := &cut{exporter: x, stores: stores, inMemory: inMemory, hold: newExportHold(x.admin, x.wait())}
+	defer c.hold.release()
+
+	err := x.awaitMessages(ctx, inMemory)
+	if err == nil {
+		err = c.begin(ctx)
+	}
+	if err != nil {
+		// The states in memory may be the only copies, so the caller gets those that can be read.
+		c.hold.release()
+		return cmp.Or(x.scanKinds(ctx, inMemory), err)
+	}
+
+	x.advance = c.hold.advance
+	defer func() { x.advance = nil }()
+	for _, kind := range inMemory {
+		if err := c.scan(ctx, kind); err != nil {
+			return fmt.Errorf("kind %q: %w", kind, err)
+		}
+	}
+	for _, kinds := range stores {
+		q := admin.Request{Kind: kinds[0], Kinds: kinds, Part: admin.PartRecords, Deleted: true}
+		if err := c.visit(ctx, q, func(row admin.ExportedRow) error { return c.emitKey(ctx, row) }); err != nil {
+			return err
+		}
+	}
+	if err := c.exportMessages(ctx); err != nil {
+		return err
+	}
+	return c.check(ctx)
+}
+
+// begin takes steps 1 and 2, and notes the messages that exist.
+func (c *cut) begin(ctx context.Context) (err error) {
+	if err := c.hold.begin(ctx, slices.Concat(c.stores...), c.inMemory); err != nil {
+		return err
+	}
+	if c.journal, err = beginJournal(ctx, c.hold); err != nil {
+		return err
+	}
+	if err := c.checkMemory(ctx); err != nil {
+		return err
+	}
+
+	sources := len(c.journal.sources)
+	err = c.visitMessages(ctx, func(row admin.ExportedRow) error {
+		id := row.Row.Message.ID
+		if _, doubted := c.journal.inDoubt[id]; doubted {
+			c.journal.inDoubt[id] = true
+		}
+		c.initial.add(id)
+		return nil
+	})
+	if err == nil && len(c.journal.sources) < sources { // c.initial may have messages whose sends will be undone
+		return fmt.Errorf("%w: %w", ErrIncomplete, c.journal.lapse)
+	}
+	return err
+}
+
+// scan exports the states of a kind in memory.
+func (c *cut) scan(ctx context.Context, kind string) error {
+	var batch []admin.ExportedRow
+	var size int
+	seen := make(map[string]bool)
+	flush := func() error {
+		if err := c.journal.update(ctx); err != nil {
+			return err
+		}
+		for _, row := range c.journal.undoSends(batch) {
+			if err := c.emit(row); err != nil {
+				return err
+			}
+		}
+		batch, size = batch[:0], 0
+		return nil
+	}
+
+	var flushErr error
+	scanErr := admin.Client(c.admin).Scan(ctx, admin.Request{Kind: kind}, func(key string, state []byte) bool {
+		if seen[key] { // it was deleted and created again
+			return true
+		}
+		seen[key] = true
+		batch = append(batch, admin.ExportedRow{Kind: kind, Row: admin.NewState{Key: []byte(key), State: state}})
+		size += len(key) + len(state)
+		if size >= scanBatchBytes {
+			flushErr = flush()
+		}
+		return flushErr == nil
+	})
+	if flushErr == nil {
+		flushErr = flush()
+	}
+	if flushErr != nil {
+		return flushErr
+	}
+
+	// A key that has deleted its state with a send is no longer in the table.
+	for key, before := range c.journal.before {
+		if key.kind == kind && !seen[key.key] {
+			if err := c.emit(before.Row); err != nil {
+				return err
+			}
+		}
+	}
+	return scanErr
+}
+
+// visit calls f for the rows of all pages of a part, as they were before any send in the journal.
+func (c *cut) visit(ctx context.Context, q admin.Request, f func(admin.ExportedRow) error) error {
+	return c.visitPages(ctx, q, func(rows []admin.ExportedRow) error {
+		if err := c.journal.update(ctx); err != nil {
+			return err
+		}
+		return forEach(c.journal.undoSends(rows), f)
+	})
+}
+
+// visitMessages is visit for the messages of all stores.
+func (c *cut) visitMessages(ctx context.Context, f func(admin.ExportedRow) error) error {
+	for _, kinds := range c.stores {
+		if err := c.visit(ctx, admin.Request{Kind: kinds[0], Kinds: kinds, Part: admin.PartMessages}, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exportMessages exports the messages in the stores, and then those in memory.
+func (c *cut) exportMessages(ctx context.Context) error {
+	err := c.visitMessages(ctx, func(row admin.ExportedRow) error {
+		id := row.Row.Message.ID
+		if existed, doubted := c.journal.inDoubt[id]; doubted && !existed {
+			return fmt.Errorf("%w: a commit that had timed out has sent a message during the export", ErrIncomplete)
+		}
+		c.final.add(id)
+		return c.emit(row)
+	})
+	if err != nil {
+		return err
+	}
+	return forEach(c.journal.undoSends(c.journal.unsent), c.emit)
+}
+
+// check takes step 4.
+func (c *cut) check(ctx context.Context) error {
+	// A journal also reports a handoff of messages in memory, which may have passed between two hosts' lists.
+	if err := c.journal.update(ctx); err != nil {
+		return err
+	}
+	if err := c.checkMemory(ctx); err != nil {
+		return err
+	}
+	lapse, err := c.hold.check(ctx)
+	if err != nil {
+		return err
+	}
+	if lapse = cmp.Or(c.journal.lapse, lapse); lapse != nil && c.final != c.initial {
+		return errUnrecordedSends(lapse)
+	}
+	return nil
+}
+
+// checkMemory fails if the hosts keep no journals, and have messages in memory. The hold keeps each that is sent pending.
+func (c *cut) checkMemory(ctx context.Context) error {
+	if !c.journal.absent {
+		return nil
+	}
+	pending, _, err := c.listMessages(ctx, c.inMemory)
+	if err == nil && len(pending) > 0 {
+		return errUnrecordedSends(c.journal.lapse)
+	}
+	return err
+}
+
+func errUnrecordedSends(lapse error) error {
+	return fmt.Errorf("%w: messages were sent during the export, and not every host could record that: %w; "+
+		"try again, or stop the callers first", ErrIncomplete, lapse)
+}
+
+func forEach(rows []admin.ExportedRow, f func(admin.ExportedRow) error) error {
+	for _, row := range rows {
+		if err := f(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}

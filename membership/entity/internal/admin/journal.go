@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// JournalEvent begins the [commit.Journal] of the hold Request.Name, which ends with it. The delivery to all of
+// Request.Kinds must be quiet, or the journal could undo the run of a message that is gone. Reply.Hosts names the
+// hosts that have a journal, which [PartJournal] reads.
+const JournalEvent = "journal"
+
+// journalPageBytes limits a page of a journal.
+const journalPageBytes = 4 << 20
+
+var errNoJournal = errors.New("the host has started during the export, or has lost contact with it")
+
+// A JournalPage holds consecutive entries of a [commit.Journal].
+type JournalPage struct {
+	Before  []SenderRow   `cbor:"1,keyasint,omitempty"`
+	Sent    []string      `cbor:"2,keyasint,omitempty"`
+	InDoubt []string      `cbor:"3,keyasint,omitempty"`
+	Unsent  []ExportedRow `cbor:"4,keyasint,omitempty"` // it may include messages in Sent
+	Next    int           `cbor:"5,keyasint,omitempty"` // the position of the next page
+	More    bool          `cbor:"6,keyasint,omitempty"` // that has entries already
+}
+
+// A SenderRow is a key as it was before its first send.
+type SenderRow struct {
+	Row     ExportedRow `cbor:"1,keyasint"`
+	Version uint64      `cbor:"2,keyasint,omitempty"` // 0 in memory mode
+}
+
+func (h *Host) handleJournal(ctx context.Context, q Request) (Reply, error) {
+	if h.Pause == nil { // without handlers, the kind sends no messages
+		return Reply{}, nil
+	}
+
+	// The check follows the beginning, so that no journal outlives a hold that has just ended.
+	j, began := h.Journals.Begin(q.Name)
+	if _, held := h.Pause.Arrivals(q.Name); !held {
+		h.Journals.End(q.Name)
+		return Reply{}, errNoJournal
+	}
+	if j.Await(ctx) != nil {
+		return Reply{}, fmt.Errorf("%w: a commit of kind %q is still running", transport.ErrTimeout, h.Kind)
+	}
+
+	if began {
+		for _, m := range h.Messages.Unsent(q.Kinds) {
+			j.Add(commit.Entry{Unsent: &m})
+		}
+	}
+	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}}, nil
+}
+
+// exportJournal returns the page of a journal that begins at the position q.Limit.
+func (h *Host) exportJournal(_ context.Context, q Request) (Reply, error) {
+	j := h.Journals.Get(q.Name)
+	if j == nil {
+		return Reply{}, errNoJournal
+	}
+	entries, more, err := j.Read(q.Limit, journalPageBytes)
+	if err != nil {
+		return Reply{}, err
+	}
+
+	page, now := JournalPage{Next: q.Limit + len(entries), More: more}, time.Now()
+	for _, e := range entries {
+		switch {
+		case e.Sent != "":
+			page.Sent = append(page.Sent, e.Sent)
+		case e.InDoubt != "":
+			page.InDoubt = append(page.InDoubt, e.InDoubt)
+		case e.Unsent != nil:
+			// All messages of one export share a source, so that an import can write them together.
+			row := messageRow("memory-"+q.Name, *e.Unsent)
+			row.Row.Message.Holder = holderName(h.Kind, h.Instance)
+			page.Unsent = append(page.Unsent, row)
+		default:
+			row, _ := recordRow(h.Kind, e.Key, e.Before, now)
+			page.Before = append(page.Before, SenderRow{row, e.Before.Version})
+		}
+	}
+	return Reply{Journal: &page}, nil
+}
+
+// toJournal forwards a request for a journal to the node q.Reader.
+func (g *Gateway) toJournal(ctx context.Context, q Request) (Reply, error) {
+	if q.Local {
+		return g.serveLocal(ctx, q, (*Host).exportJournal)
+	}
+	q.Local = true
+	return Client{g.cluster.Kernel(), q.Reader}.Export(ctx, q)
+}
