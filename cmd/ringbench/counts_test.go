@@ -5,8 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"regexp"
-	"slices"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
