@@ -2,6 +2,7 @@ package entity_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/internal/random/randomtest"
 	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -70,7 +72,7 @@ var replicaShapes = [...]replicaShape{
 //
 // The manual states three limits, which [runLedger] recognizes: an update of a key that has just moved, the
 // time in which a lone instance notices a separated one, and calls that overlap with a write of a separated
-// instance. A slow call can keep losing those, and then fails.
+// instance. A slow call can keep losing those, and then fails. Any call can time out while such instances run jobs of its key.
 func TestSchedulesWithoutFaultsRunEachHandlerOnce(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](2, 200, 1000))
 	totals := make(map[string]int)
@@ -237,7 +239,7 @@ func (s *replicaSchedule) run(replicas int) {
 }
 
 // callBusyKey updates a key that has other callers. Among separated instances a slow call may keep losing to
-// them, but must then back off, and name that cause. No other call may fail.
+// them, but must then back off, and name that cause. Any call may time out behind their jobs. No other call may fail.
 func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Cluster, key string, work time.Duration) error {
 	s.checkGet(node, key)
 	_, err := touchChores.Call(ctx, node, key, work)
@@ -256,11 +258,22 @@ func (s *replicaSchedule) callBusyKey(ctx context.Context, node *membership.Clus
 		return fmt.Errorf("the error does not name the conflicts of %d runs: %w", runs, err)
 	}
 
+	if s.waitedForJobs(ctx, node.ID(), name, err) {
+		s.logf("a call of %v has timed out behind the jobs of another instance: %v", work, err)
+		return nil
+	}
 	if began := callTime(ctx); work < slowCall || !s.runs.slowCallLost(name, began) {
 		return fmt.Errorf("%w, after %d runs of %v:\n%s", err, runs, work, s.runs.eventsSince(name, began))
 	}
 	s.logf("a call of %v has failed after %d runs: %v", work, runs, err)
 	return nil
+}
+
+// waitedForJobs reports whether a call has timed out because separated instances ran jobs of its key. They must have
+// done so for half of its time, which leaves the rest to its own instance's jobs, and to the rests between the turns.
+func (s *replicaSchedule) waitedForJobs(ctx context.Context, host string, name entityName, err error) bool {
+	timedOut := errors.Is(err, transport.ErrTimeout) || errors.Is(err, context.DeadlineExceeded)
+	return s.runs.separated && timedOut && s.runs.jobTimeElsewhere(name, host, callTime(ctx)) >= replicaCallTimeout/2
 }
 
 // checkGet checks that Kind.Get promptly observes the calls that any instance has acknowledged.

@@ -321,6 +321,22 @@ func (l *runLedger) slowCallLost(name entityName, since time.Time) bool {
 	return false
 }
 
+// jobTimeElsewhere returns how long hosts other than the given one have run jobs of an entity since the given time.
+func (l *runLedger) jobTimeElsewhere(name entityName, host string, since time.Time) (total time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, run := range l.historyLocked(name).runs {
+		ended := run.ended
+		if ended.IsZero() {
+			ended = time.Now()
+		}
+		if run.job && run.host != host && ended.After(since) {
+			total += min(ended.Sub(run.began), ended.Sub(since))
+		}
+	}
+	return total
+}
+
 // eventsSince describes the runs and the writes of an entity since the given time.
 func (l *runLedger) eventsSince(name entityName, since time.Time) string {
 	l.mu.Lock()
