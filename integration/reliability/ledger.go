@@ -78,20 +78,15 @@ A passing range of seeds does not show that every range passes; see [the known l
 const limits = `
 ## Known limits
 
-A new range of seeds can fail for these reasons, even where its row shows no violation:
+Each limit has a known cause. The checks allow exactly these outcomes:
 
-- **An operator's change to the ring can fail, be lost or be undone** during [a fork](docs/how-to/evict-members.md#if-both-sides-evict).
-  About one seed of membership-forks in 9,000 meets this limit, so about a quarter of all runs, of 3,000 seeds each, fail.
-- **A node that changes sides in a fork can remain a cluster of its own.** About one seed of the simulator in 80,000 meets this limit, in its family ` + "`seeds`" + `.
-- **A node that has left can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)**, after a long partition.
-  About one seed of the simulator in 190,000 meets this limit, in the check membership-database.
+- **The losing side of [a fork](docs/how-to/evict-members.md#if-both-sides-evict) loses its own changes to the ring.** If the fork outlasts
+  ` + "`ForgetAfter`" + `, a command during it or its merge can also fail, be lost or be undone, and so can one that had reached only one side. The cluster still
+  converges. [Testing](docs/internals/testing.md#limits-of-the-protocol) gives the cause, and the exact exemption.
+- **A node that has left can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)** after a long partition, which does not bring it back.
 - **A replicated store can discard a surviving copy** after [the loss of a majority](docs/how-to/repair-a-store.md#accept-a-loss), if a change of placement was being decided.
   About one walk of the store's model in 100,000 meets this limit, such as seed 734285.
-- **A call among separated instances can time out** without any fault, while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
-  That occasionally fails one of the entities' schedules without faults.
-- **A pool's drain can time out, and casts sent just before a leave can be lost.** Seeds 2710695 and 2710780 of membership's schedules show this. The causes are not known.
-
-[Testing](docs/internals/testing.md#limits-of-the-protocol) explains how the simulator reports the first three.
+- **A call among separated instances can time out** without any fault, because it waits while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
 
 ### Misjudged sides
 
