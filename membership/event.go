@@ -95,6 +95,10 @@ const (
 	ReplicatedMoving EventKind = "replicated-moving"
 	// ReplicatedMoved reports the end of a handoff. Why names the store, its copies and its nodes.
 	ReplicatedMoved EventKind = "replicated-moved"
+	// ReplicatedDamaged reports that a replicated store has found damage on this node. Why names the store and the damage.
+	ReplicatedDamaged EventKind = "replicated-damaged"
+	// ReplicatedRepaired reports the end of its repair. Why names the store, and says whether anything was lost.
+	ReplicatedRepaired EventKind = "replicated-repaired"
 	// Relayed reports that the connection to Node now passes through the member By,
 	// because the direct path is broken. See Config.NoRelay.
 	Relayed EventKind = "relayed"

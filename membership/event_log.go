@@ -70,12 +70,15 @@ const (
 	replicatedCreated
 	replicatedMoving
 	replicatedMoved
+	replicatedDamaged
+	replicatedRepaired
 )
 
 var kinds = map[effect.EventKind]EventKind{
 	unsaved: Unsaved, saved: Saved, relayed: Relayed, unreachable: Unreachable, direct: Direct, discarded: Discarded,
 	storeFailed: StoreFailed, storeRecovered: StoreRecovered,
 	replicatedCreated: ReplicatedCreated, replicatedMoving: ReplicatedMoving, replicatedMoved: ReplicatedMoved,
+	replicatedDamaged: ReplicatedDamaged, replicatedRepaired: ReplicatedRepaired,
 	effect.Entered: Entered, effect.Reweighted: Reweighted, effect.Exited: Exited, effect.Conflict: Conflict, effect.Ousted: Ousted,
 	effect.Left: Left, effect.Configured: Configured, effect.Up: Up, effect.Suspected: Suspected, effect.Down: Down,
 	effect.Departed: Stopped, effect.Changed: Changed, effect.Foreign: Foreign, effect.Clash: Clash, effect.Crowded: Crowded, effect.Heard: Message,

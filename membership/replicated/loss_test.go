@@ -168,3 +168,58 @@ func TestRestoreIsDetectedAfterStartsWithoutANetwork(t *testing.T) {
 		}
 	})
 }
+
+// A replica is down while its keys move to new nodes, which are then lost. When it returns, it has the last copy.
+func TestFormerReplicaKeepsTheLastCopy(t *testing.T) {
+	for _, outdated := range []bool{false, true} {
+		scenarioWith(t, options{nodes: 3}, func(c *cluster) {
+			c.fill("n1")
+			c.awaitReclaimed()
+			c.kill("n3")
+			lost := []string{"n4", "n5", "n6"}
+			for _, id := range lost {
+				c.join(id, "n1")
+			}
+			if elapse(10 * time.Second); outdated {
+				c.ok(c.Node("n1").Remove(c.Context(), "n3"))
+				c.add("n1", "another", "tea")
+				c.settle("n1")
+				c.awaitReclaimed()
+			}
+
+			c.kill(lost...)
+			c.Restart("n3")
+			for _, id := range lost {
+				c.restore(id, nil)
+			}
+			if elapse(10 * time.Second); c.Node("n3").Alone() {
+				c.ok(c.Node("n3").Meet(c.Context(), c.Node("n1").Addr()))
+			}
+			c.WaitAgree()
+			if report := c.acceptLoss("n1"); !strings.HasSuffix(report, "; 0% have lost every complete copy") {
+				c.Errorf("got the report %q", report)
+			}
+			c.settle("n1")
+			c.wantFilled("n1")
+		})
+	}
+}
+
+// Whoever followed an advice to remove n1 would lose the only copy that is left.
+func TestLossAdviceNamesNoNodeThatRuns(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.kill("n1", "n2", "n3")
+		c.Restart("n1")
+		elapse(10 * time.Second)
+		if s := c.stats("n1"); !strings.Contains(s.Problem, ": start n2 and n3 with") || len(s.Recoverable) != 3 {
+			c.Errorf("n1 reports %+v", s)
+		}
+
+		c.restore("n2", nil)
+		c.restore("n3", nil)
+		elapse(10 * time.Second)
+		if s := c.stats("n1"); !strings.Contains(s.Problem, ": if the missing data is gone") || len(s.Recoverable) > 0 {
+			c.Errorf("n1 reports %+v", s)
+		}
+	})
+}

@@ -44,9 +44,11 @@ var eventLines = map[string]EventLine{
 	"unreachable":     {slog.LevelWarn, "member is alive, but this node cannot connect to it"},
 	"direct":          {slog.LevelInfo, "member is connected directly again"},
 
-	"replicated-created": {slog.LevelInfo, "a replicated store was created"},
-	"replicated-moving":  {slog.LevelInfo, "a replicated store began a handoff"},
-	"replicated-moved":   {slog.LevelInfo, "a replicated store finished its handoff"},
+	"replicated-created":  {slog.LevelInfo, "a replicated store was created"},
+	"replicated-moving":   {slog.LevelInfo, "a replicated store began a handoff"},
+	"replicated-moved":    {slog.LevelInfo, "a replicated store finished its handoff"},
+	"replicated-damaged":  {slog.LevelError, "the storage of a replicated store is damaged"},
+	"replicated-repaired": {slog.LevelInfo, "a replicated store has repaired its storage"},
 }
 
 // LineOf returns the line of a kind of event. That of an unknown kind has the level Info, and no message.

@@ -12,7 +12,7 @@ func Epoch(view uint64) uint64 { return view / EpochLength }
 // EpochStart returns a number between the views of an epoch and those of the one before.
 func EpochStart(view uint64) uint64 { return Epoch(view) * EpochLength }
 
-// A Holder holds the facts about one replica, in either placement, of a range of keys that has lost its majority.
+// A Holder holds the facts about one present or former replica of a range of keys that has lost its majority.
 type Holder struct {
 	Survives bool // its node has answered, and still has that disk
 	Outdated bool // the disk may have values whose tombstones are gone

@@ -82,3 +82,27 @@ func (p Placement) majority(nodes []string) (q Quorum) {
 	q.Need = min(len(nodes)/2+1, len(q.Replicas))
 	return q
 }
+
+// VitalZones returns the zones without which some key of p has no majority, sorted. With one copy or fewer than
+// three zones no placement could avoid that, and it returns none.
+func (p Placement) VitalZones() []string {
+	zoneOf, zones := make(map[string]string), make(map[string]bool)
+	for node := range p.Ring.Nodes() {
+		zoneOf[node.ID], zones[node.Zone] = node.Zone, true
+	}
+	if len(zones) < 3 || p.Copies == 1 {
+		return nil
+	}
+
+	vital := make(map[string]bool)
+	ranges, _ := RangesOf(p) // the placements of a view are valid
+	for _, keys := range ranges {
+		for _, r := range keys.Majority.Replicas {
+			zone := zoneOf[r.Node]
+			if !keys.Majority.MetBy(func(o Replica) bool { return zoneOf[o.Node] != zone }) {
+				vital[zone] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(vital))
+}

@@ -1,0 +1,93 @@
+package disk
+
+// This file removes what a disk no longer needs: old tombstones, and its surplus, which is the records of the keys
+// of which it is no replica (rules 10 and 12).
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
+)
+
+// Sweep replaces each record with the part that the replica self keeps in v. If it finds a surplus, it calls mayDrop
+// once, and reports whether it has kept the surplus because of that.
+func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (keptSurplus bool, err error) {
+	at, mayDrop := v.FenceOf(self), sync.OnceValue(mayDrop)
+	isSurplus := func(op Operation) bool { return !slices.Contains(v.ReplicasOf(op.Key).All, self) }
+	keep := func(op Operation, data []byte) ([]byte, error) {
+		if isSurplus(op) {
+			return nil, nil
+		}
+		data, _, err := record.Reclaimed(data, v.Horizon)
+		return data, err
+	}
+
+	for from, end := views.PositionKey(0), views.PositionKey(views.EndOfRing); from < end && err == nil; {
+		var changes []Operation
+		from, err = d.walk(at, from, end, func(_ *State, e entry) (bool, error) {
+			kept, err := keep(Operation{Key: e.stored}, e.data)
+			if len(kept) != len(e.data) {
+				changes = append(changes, Operation{Key: bytes.Clone(e.stored)})
+			}
+			return true, err
+		})
+
+		switch {
+		case err != nil, !slices.ContainsFunc(changes, isSurplus):
+		case mayDrop():
+			err = d.forgetFormer(at)
+		default:
+			changes, keptSurplus = slices.DeleteFunc(changes, isSurplus), true
+		}
+		if err == nil {
+			// A write may have changed a record since the walk, so the update decides again.
+			err = d.update(at, changes, func(_ *State, i int, data []byte) ([]byte, error) { return keep(changes[i], data) })
+		}
+		err = cmp.Or(err, d.life.Err())
+	}
+	return keptSurplus, err
+}
+
+func (d *Disk) forgetFormer(at views.Fence) error {
+	if d.state.Load().Former == nil {
+		return nil
+	}
+	return d.Change(at, func(s *State) { s.Former = nil })
+}
+
+// HasRecords reports whether the disk may have records in a range of positions.
+func (d *Disk) HasRecords(from, to uint64) bool {
+	return d.contents.count(bucket(from>>bucketShift), bucket((to-1)>>bucketShift)) > 0
+}
+
+// A Surplus says what a disk has apart from its part in the view.
+type Surplus struct {
+	Records  views.Ranges // the spans of other replicas in which it has records
+	Complete views.Ranges // those of which it was a replica, and still has every key
+}
+
+// Surplus returns the disk's surplus, also if it is stale.
+func (d *Disk) Surplus(at views.Fence, _ struct{}) (surplus Surplus, err error) {
+	v := d.newest()
+	s, err := d.Check(at)
+	if err != nil {
+		return surplus, err
+	}
+	if !d.health.Load().inspected {
+		return surplus, errStarting
+	}
+
+	for _, span := range v.Spans {
+		if !slices.Contains(span.All, s.Self()) && d.HasRecords(span.From, span.To) {
+			surplus.Records = surplus.Records.Append(span.From, span.To)
+		}
+	}
+	if s.Former != nil {
+		surplus.Complete, err = s.Former.RangesOn(s.Self())
+	}
+	return surplus, err
+}
