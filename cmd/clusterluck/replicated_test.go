@@ -226,7 +226,7 @@ func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
 			script(t, nodes[0], cli.ExitOK, "wait --settled\nstatus", "store kv lacks its replicas on c: one more failure can leave keys without a quorum", "kv degraded 3")
 			kill(t, nodes[1], nodes[0])
 			elapse(5 * time.Second)
-			script(t, nodes[0], cli.ExitDegraded, "check", "some keys have no quorum", "without b and c", "remove or erase them, then start 2 empty nodes, then run clusterluck store accept-loss kv")
+			script(t, nodes[0], cli.ExitDegraded, "check", "some keys have no quorum", "without b and c", "start 2 empty nodes, then run clusterluck plan remove b c, then clusterluck commit, then run clusterluck store accept-loss kv")
 			script(t, nodes[0], cli.ExitTimeout, "wait --settled --timeout 1s", "has no quorum")
 		})
 	})

@@ -51,24 +51,24 @@ func listStores(reports map[string][]storeMember, ring []membership.Member) (all
 			Name: name, State: s.state(ring), Copies: s.newest.Copies, Nodes: append([]string{}, s.newest.Nodes...),
 			NextCopies: s.newest.NextCopies, NextNodes: s.newest.NextNodes,
 		}
-		stats.addSizes(reports[name])
+		stats.addSizes(reports[name], s.missing)
 		all = append(all, stats)
 	}
 	return all
 }
 
-// addSizes estimates the store's size from its serving replicas, as if the others had as much.
-func (s *StoreStats) addSizes(reports []storeMember) {
-	serving := 0
-	for _, r := range reports {
-		if slices.Contains(s.Nodes, r.node) && r.ID != "" && !r.Stale && r.StorageFault == "" {
-			serving++
-			s.Keys += r.Keys
-			s.Bytes += r.Bytes
-			s.MostSiblings = max(s.MostSiblings, r.MostSiblings)
-		}
+// addSizes estimates the store's size from the replicas that have all their keys, as if the others had as much.
+func (s *StoreStats) addSizes(reports []storeMember, missing []string) {
+	full := slices.DeleteFunc(slices.Clone(reports), func(r storeMember) bool {
+		erased := slices.Contains(missing, r.node) && r.Keys == 0 // format 2 does not report Partial
+		return !slices.Contains(s.Nodes, r.node) || r.ID == "" || r.Partial || erased || r.Stale || r.StorageFault != ""
+	})
+	for _, r := range full {
+		s.Keys += r.Keys
+		s.Bytes += r.Bytes
+		s.MostSiblings = max(s.MostSiblings, r.MostSiblings)
 	}
-	if divisor := uint64(serving * s.Copies); divisor > 0 {
+	if divisor := uint64(len(full) * s.Copies); divisor > 0 {
 		s.Keys = s.Keys * uint64(len(s.Nodes)) / divisor
 		s.Bytes = s.Bytes * uint64(len(s.Nodes)) / divisor
 	}
@@ -85,7 +85,7 @@ func (s storeReport) state(ring []membership.Member) string {
 		return "duplicated"
 	case s.noQuorum:
 		return "no quorum"
-	case len(s.missing)+len(s.failed)+len(s.stale) > 0:
+	case len(s.missing)+len(s.failed)+len(s.stale)+len(s.repairing) > 0:
 		return "degraded"
 	case len(s.settling) > 0:
 		return "settling"

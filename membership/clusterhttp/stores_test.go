@@ -47,3 +47,37 @@ func TestHandoffQuotesNoErrorsAndNoOutdatedAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestStoresIgnoresTheSizesOfEmptyNodes(t *testing.T) {
+	got := clusterhttp.Stores(nil, storeCensus(func(node string, s *membership.ReplicatedStats) {
+		if node != "a" {
+			s.Partial, s.Keys = true, 3
+		}
+	}))
+	if got[0].Keys != 100 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestProblemsOfAStore(t *testing.T) {
+	for want, change := range map[string]func(string, *membership.ReplicatedStats){
+		// The leader's last poll is older than the reports of b and c.
+		"fail until b and c can serve: wait, and keep the data of all nodes": func(_ string, s *membership.ReplicatedStats) {
+			s.NoQuorum, s.Missing, s.Recoverable = true, []string{"b", "c"}, []string{"b", "c"}
+		},
+		"fail without d: start it on its data; if that is gone for good": func(_ string, s *membership.ReplicatedStats) {
+			s.NoQuorum, s.Missing = true, []string{"b", "d"}
+		},
+		"handoff: c is at 50%": func(node string, s *membership.ReplicatedStats) {
+			s.Settling, s.Progress, s.Partial = true, 0.5, node == "c"
+		},
+		"no majority without east: add nodes to the other zones": func(_ string, s *membership.ReplicatedStats) {
+			s.Balanced, s.VitalZones = true, []string{"east"}
+		},
+	} {
+		problems := clusterhttp.Diagnose(nil, storeCensus(change))
+		if !slices.ContainsFunc(problems, func(p clusterhttp.Problem) bool { return strings.Contains(p.Text, want) }) {
+			t.Errorf("got %+v, want %q", problems, want)
+		}
+	}
+}

@@ -10,21 +10,17 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/preview"
 )
 
-func TestReplicasOfCountsTheKeysThatKeepOnlyReplicasThatAreDown(t *testing.T) {
+func TestEffectCountsTheKeysThatKeepOnlyReplicasThatAreDown(t *testing.T) {
 	ring, err := hashring.New(hashring.Options{}, hashring.NodesOf("a", "b", "c")...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	delta, err := preview.Changes{Remove: []string{"b"}}.Delta(ring.Snapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
 	onlyDown := func(down ...string) float64 {
-		r, err := preview.ReplicasOf(delta, 2, down)
+		e, err := preview.Changes{Remove: []string{"b"}}.OnReplicas(ring.Snapshot(), 2, nil, down)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.OnlyDown / r.Changed
+		return e.Replicas.OnlyDown / e.Replicas.Changed
 	}
 
 	if got := onlyDown() + onlyDown("b") + onlyDown("b", "c"); got != 0 {

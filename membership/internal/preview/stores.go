@@ -2,16 +2,63 @@ package preview
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A Store is a store of package replicated, as one member reports it.
+// storePrefix begins the key of the metadata by which a member announces a replicated store.
+const storePrefix = "$clusterluck/store/"
+
+// AnyRunsStore reports whether one of the members announces a replicated store.
+func AnyRunsStore(members []membership.Member) bool {
+	for _, m := range members {
+		for key := range m.Meta {
+			if strings.HasPrefix(key, storePrefix) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// A Store is a store of package replicated, by a report with its newest view. Its Copies is 0 if it was never created.
 type Store struct {
-	Name       string
-	Copies     int  // 0 if it was never created
-	NextCopies int  // 0 unless a handoff is in progress
-	Settling   bool // its replicas may differ from the ring's
+	membership.ReplicatedStats
+	Runners []string // the members that have reported on it, beginning with the source of that report
+
+	ring *hashring.Snapshot // set by [Settle]
+}
+
+// StoresOf returns the stores in a census, sorted by name. Among equal reports it prefers the first.
+func StoresOf(census []membership.MemberEntities) (stores []Store) {
+	for _, m := range census {
+		for _, report := range m.Replicated {
+			i := slices.IndexFunc(stores, func(s Store) bool { return s.Name == report.Name })
+			switch {
+			case i < 0:
+				stores = append(stores, Store{ReplicatedStats: report, Runners: []string{m.Node}})
+			case report.View > stores[i].View:
+				stores[i].ReplicatedStats, stores[i].Runners = report, slices.Insert(stores[i].Runners, 0, m.Node)
+			default:
+				stores[i].Runners = append(stores[i].Runners, m.Node)
+			}
+		}
+	}
+	slices.SortFunc(stores, func(a, b Store) int { return strings.Compare(a.Name, b.Name) })
+	return stores
+}
+
+// copies returns the replication factor that s has after any handoff in progress.
+func (s Store) copies() int { return cmp.Or(s.NextCopies, s.Copies) }
+
+func (s Store) rule() hashring.ReplicaRule {
+	if s.Balanced {
+		return hashring.RuleBalanced
+	}
+	return hashring.RuleZone
 }
 
 // Copies returns the replication factor of a cluster whose layout records the given one. A store ignores the
@@ -19,22 +66,23 @@ type Store struct {
 func Copies(layout int, stores []Store) int {
 	most := 0
 	for _, s := range stores {
-		most = max(most, cmp.Or(s.NextCopies, s.Copies))
+		most = max(most, s.copies())
 	}
 	return cmp.Or(most, layout)
 }
 
-// MissingNodes returns the number of further members that the stores would need after x, if it removes any. A store
-// needs a member for each copy, and cannot finish its handoff with fewer.
-func (x Changes) MissingNodes(before *hashring.Snapshot, stores []Store) (int, error) {
-	if len(x.Remove) == 0 {
-		return 0, nil
+// subring returns the part of a ring that has only the given nodes.
+func subring(ring *hashring.Snapshot, ids []string) (*hashring.Snapshot, error) {
+	var others Changes
+	for n := range ring.Nodes() {
+		if !slices.Contains(ids, n.ID) {
+			others.Remove = append(others.Remove, n.ID)
+		}
 	}
-	after, err := x.Apply(before)
-	if err != nil {
-		return 0, err
+	if len(others.Remove) == 0 {
+		return ring, nil
 	}
-	return max(Copies(0, stores)-after.Len(), 0), nil
+	return others.Apply(ring)
 }
 
 // OwnersEvent is the event to which a store's server replies with the [Location] of a key.
@@ -46,18 +94,33 @@ type Location struct {
 	Next     []string `json:"next,omitempty"` // the replicas after the handoff in progress, if they differ
 }
 
-// Locate returns the replicas of a key by store. It calls ask for each store that is settling.
-func Locate(ring *hashring.Snapshot, stores []Store, key string, ask func(store string) (Location, error)) (_ map[string]Location, err error) {
+// Settle lets [Locate] compute the replicas in those of the stores that follow a ring, which is worthwhile for many keys.
+func Settle(stores []Store, ring *hashring.Snapshot) (err error) {
+	for i, s := range stores {
+		if s.Settling {
+			continue
+		}
+		if stores[i].ring, err = subring(ring, s.Nodes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Locate returns the replicas of a key by store. It calls ask for each store that [Settle] has not prepared.
+func Locate(stores []Store, key string, ask func(Store) (Location, error)) (_ map[string]Location, err error) {
 	found := make(map[string]Location)
 	for _, s := range stores {
 		switch {
 		case s.Copies == 0:
-		case !s.Settling:
-			found[s.Name] = Location{Replicas: ring.AppendZoneOwners(nil, key, s.Copies)}
-		default:
-			if found[s.Name], err = ask(s.Name); err != nil {
+		case s.ring == nil:
+			if found[s.Name], err = ask(s); err != nil {
 				return nil, err
 			}
+		case s.Balanced:
+			found[s.Name] = Location{Replicas: s.ring.AppendBalancedOwners(nil, key, s.Copies)}
+		default:
+			found[s.Name] = Location{Replicas: s.ring.AppendZoneOwners(nil, key, s.Copies)}
 		}
 	}
 	return found, nil

@@ -15,8 +15,7 @@ func Owners(copies int) int { return cmp.Or(copies, 3) }
 // node may record any factor, and the cost grows with its square.
 const maxCopies = 16
 
-// Replicas is the effect of a change on the replicas that [hashring.Snapshot.AppendZoneOwners] selects. Its shares
-// are fractions of all keys.
+// Replicas is the effect of a change on the replicas of the keys. Its shares are fractions of all keys.
 type Replicas struct {
 	Copies     int                `json:"copies"`
 	Changed    float64            `json:"changed"`     // the keys whose set of replicas changes
@@ -26,13 +25,13 @@ type Replicas struct {
 	Loses      map[string]float64 `json:"loses"`       // by node
 }
 
-// ReplicasOf returns the effect of a change on the given number of replicas, or nil unless that is from 2 to 16.
+// replicasOf returns the effect of a change on the given number of replicas, or nil unless that is from 2 to 16.
 // down lists the members that are not running.
-func ReplicasOf(delta *hashring.Delta, copies int, down []string) (*Replicas, error) {
+func replicasOf(delta *hashring.Delta, copies int, rule hashring.ReplicaRule, down []string) (*Replicas, error) {
 	if copies < 2 || copies > maxCopies {
 		return nil, nil
 	}
-	moves, err := delta.ReplicaMoves(copies, hashring.RuleZone)
+	moves, err := delta.ReplicaMoves(copies, rule)
 	if err != nil {
 		return nil, err
 	}

@@ -71,11 +71,13 @@ var problems = []problem{
 	{severity: repairable, phrase: "some keys have no quorum", found: diagnosed("replicated-no-quorum")},
 	listing(repairable, "cannot use their storage", func(r *checkReply) []string { return r.NodesWith("replicated-storage") }),
 	listing(repairable, "stale data", func(r *checkReply) []string { return r.NodesWith("replicated-stale") }),
+	listing(repairable, "repairing damage", func(r *checkReply) []string { return r.NodesWith("replicated-repair") }),
 	listing(mentioned, "recent damage", func(r *checkReply) []string { return r.NodesWith("replicated-damage") }),
 	listing(mentioned, "slow storage", func(r *checkReply) []string { return r.NodesWith("replicated-slow") }),
 	listing(mentioned, "missing replicas", func(r *checkReply) []string { return r.NodesWith("replicated-missing") }),
 	{severity: mentioned, phrase: "a store has an unfinished handoff", found: diagnosed("replicated-handoff")},
 	{severity: mentioned, phrase: "a store has only one copy", found: diagnosed("replicated-one-copy")},
+	{severity: mentioned, phrase: "a store would not survive the loss of a zone", found: diagnosed("replicated-zones")},
 	{
 		severity: stuck, phrase: "some messages or alarms are parked", found: diagnosed("parked"),
 		exit: "messages or alarms are parked",

@@ -10,18 +10,30 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/preview"
-	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // addStores sets the field Stores of places. While a store is settling, that takes a call for each key.
-func addStores(ctx context.Context, e *app.Env, ring *hashring.Snapshot, stores []preview.Store, places []keyOwners) error {
+func addStores(ctx context.Context, e *app.Env, stores []preview.Store, places []keyOwners) error {
 	locate := func(ctx context.Context, c *client.Client) (err error) {
+		runners := make(map[string]membership.Operator) // by store
+		for _, s := range stores {
+			if !s.Settling {
+				continue
+			}
+			if runners[s.Name], err = report.OperatorAt(ctx, c, s.Runners[0]); err != nil {
+				return err
+			}
+		}
+
 		for i, p := range places {
-			places[i].Stores, err = preview.Locate(ring, stores, p.Key, func(store string) (preview.Location, error) {
+			places[i].Stores, err = preview.Locate(stores, p.Key, func(s preview.Store) (preview.Location, error) {
 				ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
 				defer cancel()
-				return genserver.Call[preview.Location](ctx, c.Operator.Kernel, store+"@"+c.Node, preview.OwnersEvent, p.Key)
+				o := runners[s.Name]
+				return genserver.Call[preview.Location](ctx, o.Kernel, s.Name+"@"+o.Node, preview.OwnersEvent, p.Key)
 			})
 			if err != nil {
 				return err

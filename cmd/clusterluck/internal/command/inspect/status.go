@@ -102,7 +102,7 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	if err != nil {
 		return s, err
 	}
-	stores, err := report.StoresOf(ctx, o, v.State)
+	stores, err := report.SomeStores(ctx, o, v)
 	if err != nil {
 		return s, err
 	}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/membership"
+)
+
+// restartStore starts a node's store again, on the given data.
+func restartStore(t *testing.T, n *membership.Cluster, old testStore, values map[string][]byte, holding bool) testStore {
+	old.stop()
+	storage := &testStorage{values: values}
+	storage.holding.Store(holding)
+	return startStore(t, n, storage)
+}
+
+// damaged returns the data of a store with a changed byte in one record.
+func (s testStore) damaged() map[string][]byte {
+	values := s.snapshot()
+	for key, value := range values {
+		if key[0] == 'r' {
+			values[key] = append([]byte{^value[0]}, value[1:]...)
+			break
+		}
+	}
+	return values
+}
+
+// joinWithoutStore adds a member that does not run the store.
+func joinWithoutStore(t *testing.T, id string, seed *membership.Cluster) *membership.Cluster {
+	n := node(t, id)
+	if err := n.Meet(t.Context(), seed.Addr()); err != nil {
+		t.Fatal(err)
+	}
+	script(t, seed, cli.ExitOK, "wait --settled")
+	return n
+}
+
+const (
+	outageAdvice = "their requests fail without b and c: start them on their data; " +
+		"if that is gone for good, start 2 empty nodes, then run clusterluck "
+	noMajority = "of a replicated store's keys have no majority without members that are down"
+)
+
+func TestAdviceSparesTheLastCopy(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 3, "a", "b", "c")
+		kill(t, nodes[1], nodes[0])
+		kill(t, nodes[2], nodes[0])
+		restartStore(t, nodes[0], stores[0], stores[0].snapshot(), false)
+		elapse(5 * time.Second)
+		script(t, nodes[0], cli.ExitDegraded, "check", outageAdvice+"plan remove b c, then clusterluck commit, then run clusterluck store accept-loss kv; keep the data of all other nodes")
+	})
+}
+
+func TestMemberWithoutTheStoreIsNoReplica(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c")
+		d := joinWithoutStore(t, "d", nodes[0])
+		for _, via := range []*membership.Cluster{nodes[0], d} {
+			found := locations(t, via, "0", "1", "2", "3")
+			for key, l := range found {
+				if len(l.Replicas) != 3 || slices.Contains(l.Replicas, "d") {
+					t.Errorf("%s locates key %s on %q", via.ID(), key, l.Replicas)
+				}
+			}
+			script(t, via, cli.ExitOK, "plan remove c", "With 3 replicas", "Add 1 node first")
+		}
+	})
+}
+
+func TestPlanWarnsOfALostMajority(t *testing.T) {
+	for copies, down := range map[int][]int{1: {4}, 3: {3, 4}} {
+		simulate(t, func(t *testing.T) {
+			nodes, _ := storeRing(t, copies, "a", "b", "c", "d", "e")
+			for _, i := range down {
+				if stdout, _, _ := command(t, "plan remove d e", to(nodes[0])...); strings.Contains(stdout, noMajority) {
+					t.Errorf("every key has a majority, but got:\n%s", stdout)
+				}
+				kill(t, nodes[i], nodes[0])
+			}
+			script(t, nodes[0], cli.ExitOK, "plan remove e", noMajority)
+		})
+	}
+}
+
+func TestCheckFollowsARepair(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 3, "a", "b", "c")
+		elapse(time.Second)
+		b := restartStore(t, nodes[1], stores[1], stores[1].damaged(), true)
+		elapse(3 * time.Second)
+		script(t, nodes[0], cli.ExitDegraded, "check", "is repairing damage on b: up to 1.6% ")
+
+		b.holding.Store(false)
+		script(t, nodes[0], cli.ExitOK, "wait --settled")
+		restartStore(t, nodes[1], b, b.snapshot(), false)
+		elapse(3 * time.Second)
+		script(t, nodes[0], cli.ExitOK, "check", "has found damage on b in the last hour", "the repair has ended, and nothing was lost")
+	})
+}

@@ -1,0 +1,95 @@
+package preview
+
+import (
+	"slices"
+
+	"github.com/clusterluck/clusterluck/hashring"
+)
+
+// An Effect is the effect of a change on replicas.
+type Effect struct {
+	// Replicas describes the store with the most copies, or the whole ring if there is none. It may be nil.
+	Replicas *Replicas
+	// MissingNodes is the number of further members that the stores would need after a removal. A store needs a
+	// member for each copy, and cannot finish its handoff with fewer.
+	MissingNodes int
+	// NoMajority is the largest share of a store's keys that have no running majority, and from which the change
+	// removes a replica that is down. Only an accepted loss would bring them back.
+	NoMajority float64
+}
+
+// OnReplicas returns the effect of x on a ring whose layout records the given number of copies. down lists the members
+// that are not running. A store has only the members that run it, and every new one.
+func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, down []string) (e Effect, err error) {
+	shown, rule, most := ring, hashring.RuleZone, 0
+	for _, s := range stores {
+		if s.Copies == 0 {
+			continue
+		}
+		before, err := subring(ring, slices.Concat(s.Nodes, s.NextNodes, s.Runners))
+		if err != nil {
+			return e, err
+		}
+		if s.copies() > most {
+			shown, rule, most = before, s.rule(), s.copies()
+		}
+		if err := e.addRemoval(x.within(before, ring), before, s, down); err != nil {
+			return e, err
+		}
+	}
+
+	delta, err := x.within(shown, ring).Delta(shown)
+	if err == nil {
+		e.Replicas, err = replicasOf(delta, Copies(copies, stores), rule, down)
+	}
+	return e, err
+}
+
+// within returns x without its changes to the members of a ring that are not in part.
+func (x Changes) within(part, ring *hashring.Snapshot) Changes {
+	outside := func(id string) bool { return ring.Has(id) && !part.Has(id) }
+	nodeOutside := func(n hashring.Node) bool { return outside(n.ID) }
+	x.Insert = slices.DeleteFunc(slices.Clone(x.Insert), nodeOutside)
+	x.Update = slices.DeleteFunc(slices.Clone(x.Update), nodeOutside)
+	x.Remove = slices.DeleteFunc(slices.Clone(x.Remove), outside)
+	return x
+}
+
+// addRemoval adds the dangers of x for a store whose members form the ring before.
+func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down []string) error {
+	if len(x.Remove) == 0 {
+		return nil
+	}
+	after, err := x.Apply(before)
+	if err != nil {
+		return err
+	}
+	e.MissingNodes = max(e.MissingNodes, s.copies()-after.Len())
+
+	// The keys are where they were before any handoff in progress.
+	holders, err := subring(before, s.Nodes)
+	if err != nil || holders.Len() == 0 {
+		return err
+	}
+	ranges, err := holders.ReplicaRanges(s.Copies, s.rule())
+	if err != nil {
+		return err
+	}
+
+	share := 0.0
+	for r, replicas := range ranges {
+		running, abandoned := 0, false
+		for _, id := range replicas {
+			if slices.Contains(down, id) {
+				abandoned = abandoned || slices.Contains(x.Remove, id)
+			} else {
+				running++
+			}
+		}
+		if abandoned && running <= s.Copies/2 {
+			share += float64(r.Len()) / (1 << hashring.PositionBits)
+		}
+	}
+	e.NoMajority = max(e.NoMajority, share)
+	return nil
+}
