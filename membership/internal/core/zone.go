@@ -24,7 +24,7 @@ type zoneDeclaration struct {
 // isNewcomer reports whether a node that a Welcome lists was not a member by that listing before.
 func (n *Node) isNewcomer(m *message.Welcome) bool {
 	if n.discarded != nil {
-		return lostZone(n.discarded, m.Peer, n.replica.Policy())
+		return n.zone.due || lostZone(n.discarded, m.Peer, n.replica.Policy())
 	}
 	hasExited := n.past.Own != nil
 	return hasExited || firstToEnter(m)
