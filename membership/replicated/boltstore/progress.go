@@ -20,14 +20,14 @@ func newProgress(ctx context.Context, log *slog.Logger, task string) *progress {
 	return &progress{ctx, log, task, time.Now().Add(time.Second)}
 }
 
-// report returns an error if the task must end. The amounts are in bytes.
-func (p *progress) report(done, total uint64) error {
+// report returns an error if the task must end. The unit names the amounts.
+func (p *progress) report(unit string, done, total uint64) error {
 	if p == nil {
 		return nil
 	}
 	if now := time.Now(); !now.Before(p.next) {
 		p.next = now.Add(progressInterval)
-		p.log.Info(p.task, "bytes", done, "total", total)
+		p.log.Info(p.task, unit, done, "total", total)
 	}
 	return p.ctx.Err()
 }

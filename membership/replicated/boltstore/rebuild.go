@@ -132,11 +132,11 @@ func (s *salvage) flush() (err error) {
 				return err
 			}
 		}
-		return nil
+		return b.SetSequence(s.tree.sequence)
 	})
 	if err != nil {
 		return err
 	}
 	s.batch, s.flushed = nil, s.read
-	return s.progress.report(s.read, uint64(len(s.tree.data)))
+	return s.progress.report("bytes", s.read, uint64(len(s.tree.data)))
 }

@@ -128,7 +128,7 @@ func (t *tree) readLevel(level []reference, f func(ref reference, data []byte) e
 				return err
 			}
 		}
-		if err := pr.report(first*t.pageSize, uint64(len(t.data))); err != nil {
+		if err := pr.report("bytes", first*t.pageSize, uint64(len(t.data))); err != nil {
 			return err
 		}
 		readNext(p)

@@ -24,6 +24,7 @@ import (
 type storage interface {
 	Scan(from []byte, yield func(key, value []byte) bool) error
 	Write(batch map[string][]byte) error
+	Get(key []byte, yield func(value []byte)) (found bool, err error)
 	String() string
 	Close() error
 }
@@ -107,16 +108,8 @@ func wantContent(t *testing.T, s storage, alternatives ...entries) entries {
 
 // lookup returns the value of a key as the store finds it, or nil.
 func lookup(s storage, key string) (value []byte, err error) {
-	if p, ok := s.(*pebblestore.Storage); ok {
-		_, err = p.Get([]byte(key), func(v []byte) { value = append([]byte{}, v...) })
-		return value, err
-	}
-	return value, s.Scan([]byte(key), func(k, v []byte) bool {
-		if string(k) == key {
-			value = append([]byte{}, v...)
-		}
-		return false
-	})
+	_, err = s.Get([]byte(key), func(v []byte) { value = append([]byte{}, v...) })
+	return value, err
 }
 
 func TestStorageIsADurableOrderedMap(t *testing.T) {

@@ -1,0 +1,93 @@
+package boltstore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"slices"
+)
+
+// replay applies the frames that an earlier run has left. If they cannot be folded, as on a full disk, the newer
+// table serves them.
+func (s *Storage) replay(ctx context.Context) error {
+	s.tables.Store(new(tables))
+	var random [8]byte
+	rand.Read(random[:])
+	s.last = 1<<62 | binary.BigEndian.Uint64(random[:])>>2 // see maxFrames
+
+	var sequence uint64
+	err := s.db.read(func(tx *transaction) error {
+		sequence = tx.tree.sequence
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	frames, err := s.log.read(sequence)
+	if err != nil || !s.log.exists {
+		return err
+	}
+
+	// The logs of a file that has been moved aside may be the only copy of its last writes.
+	if sequence == keepSequence {
+		s.log.damaged = true
+		s.log.release()
+		s.log.remove()
+		return nil
+	}
+
+	if frames, err = s.usable(frames, sequence); err != nil {
+		return err
+	}
+	t := newTable()
+	for _, f := range frames {
+		t.add(f.entries)
+	}
+	s.tables.Store(&tables{newer: t})
+	s.foldAll(ctx)
+	s.logging = false // the first batch of each run is direct
+	return ctx.Err()
+}
+
+// usable sorts the frames that follow the file's sequence, and returns those that can be applied.
+//
+// Each frame is synced before the next, so a gap is damage. The frames after it still count, because the last of
+// them has the store's digests, which show the records of the lost ones as missing. But nothing would show a lost
+// change of the store's state. So the frames end with the last one that agrees with the state, and the other nodes'
+// marks show that this one has gone back in time. They also show a damaged last frame, which looks like a torn one.
+func (s *Storage) usable(frames []frame, sequence uint64) ([]frame, error) {
+	slices.SortFunc(frames, func(a, b frame) int { return cmp.Compare(a.number, b.number) })
+	var stateSum uint32
+	if _, err := s.db.get([]byte(stateKey), func(state []byte) { stateSum = checksum(state) }); err != nil {
+		return nil, err
+	}
+
+	var count int
+	for i, f := range frames {
+		for key, value := range parseEntries(f.entries) {
+			if string(key) == stateKey {
+				stateSum = checksum(value)
+			}
+		}
+		s.log.damaged = s.log.damaged || f.number != sequence+uint64(i)+1
+		if !s.log.damaged || f.stateSum == stateSum {
+			count = i + 1
+		}
+	}
+
+	if s.log.damaged {
+		written := frames[len(frames)-1].number - sequence
+		s.db.log.Warn("the store's log is damaged: skipping some of its writes", "writes", written, "used", count)
+	}
+	return frames[:count], nil
+}
+
+// foldAll folds the logs and removes them, unless that fails or ctx ends. They then stay, and lose nothing.
+func (s *Storage) foldAll(ctx context.Context) (ok bool) {
+	err := s.endLogs(newProgress(ctx, s.db.log, "folding the store's log into its file"))
+	if err != nil {
+		s.db.log.Warn("the store's log stays beside its file", "error", err)
+	}
+	return err == nil
+}
