@@ -200,6 +200,38 @@ func TestLateExtendIsDecidedByAllReplicas(t *testing.T) {
 	}
 }
 
+// A Get misses a failed extension, and its deletion arrives only after all replicas have agreed on a further one.
+func TestLateExpirySparesAnExtendedValue(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.setFor("n1", "k", "milk", time.Second)
+		elapse(time.Millisecond)
+		var reachesAll atomic.Bool
+		c.intercept(func(from string, r transport.RequestInfo) error {
+			switch {
+			case r.Event == eventPull, r.Event == eventRead && from == "n2" && r.Node == "n1" && !reachesAll.Load():
+				return errInjected
+			case r.Event == eventMerge && from == "n2":
+				elapse(time.Second)
+			case r.Event == eventMerge && r.Node != "n1" && !reachesAll.Load():
+				return errInjected
+			}
+			return nil
+		})
+		brief, cancel := context.WithTimeout(c.Context(), time.Second)
+		defer cancel()
+		if _, err := c.store("n1").Extend(brief, "k", time.Now().Add(time.Minute)); err == nil {
+			c.Fatal("an extension on one replica has succeeded")
+		}
+
+		go c.store("n2").Get(c.Context(), "k")
+		elapse(time.Second / 2)
+		reachesAll.Store(true)
+		c.wantExtend(c.store("n1"), "k", time.Hour, true)
+		elapse(time.Second)
+		c.want("n3", "k", "milk")
+	})
+}
+
 func TestDelayedExtendRevivesNothing(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		c.setFor("n1", "k", "milk", time.Second)
