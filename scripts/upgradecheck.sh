@@ -3,7 +3,8 @@
 # working tree one node at a time, over the same data directories. Exits 1 if a
 # node or a client of either version fails, misses a change, or disagrees about
 # the owners of keys. It then does the same with a cluster that has
-# forgotten a former member.
+# forgotten a former member. Finally it runs each release's command against each
+# release's nodes, with a store, a pool and entities, and compares the answers.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/released.sh
@@ -35,6 +36,12 @@ start() {
 	: >"$dir/$2.log"
 	env -i HOME="$dir" "$tmp/$1" serve --id "$2" --host 127.0.0.1 --port "$port" --http off \
 		--data-dir "$dir/$2" --zone "zone-$2" "${@:3}" </dev/null >>"$dir/$2.log" 2>&1 &
+	await_port "$@"
+}
+
+# await_port old|new NODE records the process that has just started, and the port in its log.
+await_port() {
+	local port
 	echo $! >"$dir/$2.pid"
 	for _ in {1..300}; do
 		port=$(sed -nE '/listen/ { s/.*127\.0\.0\.1:([0-9]+).*/\1/p; q; }' "$dir/$2.log")
@@ -92,11 +99,76 @@ forget() {
 	done
 }
 
+# start_service old|new NODE starts the program integration/testdata/mixed, with the node a as its seed.
+start_service() {
+	local port seed=
+	port=$(cat "$dir/$2.port" 2>/dev/null || echo 0)
+	[ "$2" = a ] || seed=$(addr a)
+	: >"$dir/$2.log"
+	env -i HOME="$dir" CLUSTERLUCK_ID="$2" CLUSTERLUCK_HOST=127.0.0.1 CLUSTERLUCK_PORT="$port" CLUSTERLUCK_HTTP=off \
+		CLUSTERLUCK_DATA_DIR="$dir/$2" CLUSTERLUCK_ZONE="zone-$2" CLUSTERLUCK_MEET="$seed" CLUSTERLUCK_INSECURE=true \
+		"$tmp/$1-service" "$dir/entities.db" </dev/null >>"$dir/$2.log" 2>&1 &
+	await_port "$@"
+}
+
+# await_ready NODE waits until a service has started its servers and its hosts.
+await_ready() {
+	for _ in {1..300}; do
+		grep -qx ready "$dir/$1.log" && return
+		sleep 0.1
+	done
+	die "node $1 did not become ready"
+}
+
+# answers old|new NODE prints the exit code of each command of that version, and the facts in its answer.
+answers() {
+	answer() {
+		local code=0
+		env -i HOME="$dir" "$tmp/$1" -H 127.0.0.1 -p "$(cat "$dir/$2.port")" --insecure "${@:4}" </dev/null >"$dir/answer" 2>"$dir/stderr" || code=$?
+		echo "${*:4}: exit $code" | sed "s|$tmp/||"
+		{ grep -Eo "$3" "$dir/answer" || true; } | tr -d ' ' | sort
+	}
+	answer "$1" "$2" '"(id|state|kind|name|pool)": *"[^"]*"|"(agree|owns|copies)": *[a-z0-9.]+' status -o json
+	answer "$1" "$2" '"type": *"(replicated-(missing|no-quorum|absent)|no-host|empty-pool|dead-server)"' check -o json | uniq
+	answer "$1" "$2" '"key":"[^"]*"|"owners":\[[^]]+\]' owners --file "$tmp/keys" -o ndjson
+	answer "$1" "$2" '"(moved|weight)": *[0-9.]+' plan remove c -o json
+	answer "$1" "$2" '.*can restart now' wait --restart b --timeout 3s
+	answer "$1" "$2" '"key":"[^"]*"|"values":\[.*\]' store export kv
+	answer "$1" "$2" '"key":"[^"]*","state":[0-9]+' entity export account cart
+}
+
+# compare STATE VERSION NODE... checks that both commands get the same answers from the nodes as those of any earlier
+# version did in that state.
+compare() {
+	local node client
+	for node in "${@:3}"; do
+		for client in old new; do
+			answers $client "$node" >"$dir/got"
+			[ -f "$tmp/$1" ] || cp "$dir/got" "$tmp/$1"
+			diff "$tmp/$1" "$dir/got" >&2 || die "$1: the $client command gets other answers from node $node of the $2 cluster"
+		done
+	done
+}
+
+# wants STATE LINE... checks the answers that all pairs share, so that they cannot agree on a failure.
+wants() {
+	local line
+	for line in "${@:2}"; do
+		grep -qxF -- "$line" "$tmp/$1" || die "$1: the answers lack the line $line"
+	done
+}
+
 step() { echo "${release:0:7}: $*"; }
 
 seq -f 'key-%g' 300 >"$tmp/keys"
 build . clusterluck "$tmp/new"
 build "$tmp/release" clusterluck "$tmp/old"
+program=integration/testdata/mixed
+rm -rf "${tmp:?}/release/$program"
+mkdir -p "$tmp/release/$program"
+cp $program/*.go "$tmp/release/$program"
+go build -buildvcs=false -o "$tmp/new-service" ./$program || die "cannot build $program"
+go -C "$tmp/release" build -buildvcs=false -o "$tmp/old-service" ./$program || die "cannot build $program in the release"
 dir=$tmp/run
 mkdir "$dir"
 
@@ -180,3 +252,36 @@ ask new a check >/dev/null
 stop a
 stop b
 stop c
+
+for versions in old,old,old new,new,new old,new,old; do
+	step "both commands agree on a service of $versions nodes, healthy and with a replica missing"
+	IFS=, read -r a b c <<<"$versions"
+	dir=$tmp/$versions
+	mkdir "$dir"
+	start_service "$a" a
+	start_service "$b" b
+	start_service "$c" c
+	ask old a --insecure wait --nodes 3 --agree >/dev/null
+	for node in a b c; do await_ready $node; done
+	ask old a --insecure store create kv --copies 3 >/dev/null
+	ask old a --insecure wait --nodes 3 --settled >/dev/null
+	for n in 1 2 3 4 5 6; do
+		ask old a --insecure store set kv "key-$n" "value-$n" >/dev/null
+		ask new b --insecure entity call account "key-$n" add $n >/dev/null
+		ask old b --insecure entity call cart "key-$n" add $n >/dev/null
+	done
+	ask new a --insecure entity call account key-2 pay '"key-1"' >/dev/null
+	ask new a --insecure drain b >/dev/null # its states in memory would otherwise decide whether it can restart
+	ask new a --insecure wait --restart b >/dev/null
+	compare healthy "$versions" a b
+
+	stop c
+	ask new a --insecure wait --nodes 2 --agree >/dev/null
+	compare missing "$versions" a b
+	stop b
+	pid=$(cat "$dir/a.pid")
+	{ kill -9 "$pid" && wait "$pid"; } 2>/dev/null || true # the last host would wait for a receiver of its states
+done
+exported=('store export kv: exit 0' 'entity export account cart: exit 0' '"key":"key-6"' '"key":"key-1","state":2')
+wants healthy "${exported[@]}" 'check -o json: exit 0' 'wait --restart b --timeout 3s: exit 0' 'plan remove c -o json: exit 0'
+wants missing "${exported[@]}" '"type":"replicated-missing"' 'wait --restart b --timeout 3s: exit 7'
