@@ -80,10 +80,33 @@ func (m *etcdMember) get(ctx context.Context, key string) ([]byte, error) {
 	return r.Kvs[0].Value, nil
 }
 
-// countKeys reads large pages, because etcd counts the whole rest of the range for each.
-func (m *etcdMember) countKeys(ctx context.Context) (n int64, err error) {
+// update writes only if the key is unchanged. A conflict counts as done, so that etcd never has to retry.
+func (m *etcdMember) update(ctx context.Context, key string, value []byte) error {
+	r, err := m.client.Get(ctx, key)
+	if err != nil || len(r.Kvs) == 0 {
+		return err
+	}
+	unchanged := clientv3.Compare(clientv3.ModRevision(key), "=", r.Kvs[0].ModRevision)
+	_, err = m.client.Txn(ctx).If(unchanged).Then(clientv3.OpPut(key, string(value))).Commit()
+	return err
+}
+
+func (m *etcdMember) clear(ctx context.Context, key string) error {
+	_, err := m.client.Delete(ctx, key)
+	return err
+}
+
+func (m *etcdMember) countEntries(ctx context.Context) (int64, error) { return m.count(ctx) }
+
+func (m *etcdMember) countKeys(ctx context.Context) (int64, error) {
+	return m.count(ctx, clientv3.WithKeysOnly())
+}
+
+// count reads large pages, because etcd counts the whole rest of the range for each.
+func (m *etcdMember) count(ctx context.Context, options ...clientv3.OpOption) (n int64, err error) {
+	options = append(options, clientv3.WithFromKey(), clientv3.WithLimit(50_000))
 	for from := "\x00"; ; {
-		r, err := m.client.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithKeysOnly(), clientv3.WithLimit(50_000))
+		r, err := m.client.Get(ctx, from, options...)
 		if err != nil {
 			return n, err
 		}

@@ -18,26 +18,37 @@ const (
 type largeRow struct {
 	name    string
 	load    load
+	reloads bool // each sample follows a bulk load of a fifth of the keys
+	long    bool // its samples are long enough to include folds and compactions
 	goal    goal
 	written [2]float64 // the most kB that an operation may write on each storage; zero omits these rows
 }
 
 // largeRows has the reads first, because etcd keeps every revision.
 var largeRows = []largeRow{
-	{name: "get", load: load{Op: opMix, Gets: 1, Callers: 64}, goal: goal{3.5, 2.4}},
-	{name: "Keys", load: load{Op: opKeys}, goal: goal{2, 1.5}},
-	{name: "set", load: load{Op: opMix, Callers: 64}, goal: goal{1, 2}, written: [2]float64{29, 2}},
-	{name: "set, callers 1", load: load{Op: opMix, Callers: 1}, goal: goal{0.5, 1}},
-	{name: "50% gets, Zipf", load: load{Op: opMix, Gets: 0.5, Callers: 64, Zipf: true}, goal: goal{1, 1.5}},
+	{name: "get", load: load{Op: opMix, Gets: 1, Callers: 64}, goal: goal{2.5, 2.4}},
+	{name: "get, Zipf", load: load{Op: opMix, Gets: 1, Callers: 64, Zipf: true}},
+	{name: "get, callers 1", load: load{Op: opMix, Gets: 1, Callers: 1}},
+	{name: "Keys", load: load{Op: opKeys}, goal: goal{1, 1.5}},
+	{name: "export", load: load{Op: opExport}},
+	{name: "get after a bulk load", load: load{Op: opMix, Gets: 1, Callers: 64}, reloads: true, goal: goal{2.4}},
+	{name: "set", load: load{Op: opMix, Callers: 64}, long: true, goal: goal{2, 2}, written: [2]float64{3, 2}},
+	{name: "set, Zipf", load: load{Op: opMix, Callers: 64, Zipf: true}},
+	{name: "set, callers 1", load: load{Op: opMix, Callers: 1}, goal: goal{1, 1}},
+	{name: "50% gets, Zipf", load: load{Op: opMix, Gets: 0.5, Callers: 64, Zipf: true}, goal: goal{1.7, 1.5}},
 	{name: "95% gets, Zipf", load: load{Op: opMix, Gets: 0.95, Callers: 64, Zipf: true}, goal: goal{1, 1.5}},
+	{name: "95% gets", load: load{Op: opMix, Gets: 0.95, Callers: 64}},
+	{name: "get and put", load: load{Op: opUpdate, Callers: 64}},
 }
 
-var bulkGoal, newMemberGoal = goal{1, 2}, goal{1, 1}
+var bulkGoal, newMemberGoal = goal{1.7, 2}, goal{1, 1}
 
 func largeWork(env report.Env) report.Work {
 	goals := []string{bulkGoal.describe("the bulk load")}
 	for _, row := range largeRows {
-		goals = append(goals, row.goal.describe(row.name))
+		if row.goal[0] > 0 {
+			goals = append(goals, row.goal.describe(row.name))
+		}
 	}
 	goals = append(goals, newMemberGoal.describe("a new member"))
 	return report.Work{Name: "large store", Goals: goals, Run: func() ([]report.Row, error) { return runLarge(env) }}.In("large")
@@ -62,11 +73,17 @@ func runLarge(env report.Env) (rows []report.Row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	rows = r.rateRows("bulk load", bulkGoal)
+	rows = slices.Concat(r.rateRows("bulk load", bulkGoal), all.footprintRows())
 
 	for _, row := range largeRows {
 		l := row.load
 		l.Size, l.Keys, l.Duration = largeValue, keys, duration
+		if row.long {
+			l.Duration *= 5
+		}
+		if row.reloads {
+			l.Reload = keys / 5
+		}
 		r, err := all.measure(rounds, func(c *cluster, round int) (sample, error) { return c.run(round%members, l) })
 		if err != nil {
 			return rows, err
@@ -76,6 +93,17 @@ func runLarge(env report.Env) (rows []report.Row, err error) {
 			rows = append(rows, r.writtenRows("written for a "+row.name, row.written)...)
 		}
 	}
+
+	// The last tenth of the keys, so that the new member still has most of them to copy.
+	cleared := keys / 10
+	r, err = all.measure(rounds, func(c *cluster, round int) (sample, error) {
+		from := keys - cleared
+		return c.run(round%members, load{Op: opClear, Callers: 64, From: from + round*cleared/rounds, Keys: from + (round+1)*cleared/rounds})
+	})
+	if err != nil {
+		return rows, err
+	}
+	rows, keys = append(rows, r.rateRows("clear", goal{})...), keys-cleared
 
 	unmatched := false // etcd has no result to compare with
 	r, err = all.measure(1, func(c *cluster, _ int) (sample, error) {

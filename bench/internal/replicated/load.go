@@ -19,6 +19,10 @@ const (
 	opMix  = "mix"  // gets and sets, for a time
 	opFill = "fill" // one set of each key from From to Keys
 	opKeys = "keys" // one listing of all keys
+
+	opUpdate = "update" // a get and a put of its version, for a time
+	opClear  = "clear"  // one deletion of each key from From to Keys
+	opExport = "export" // one reading of all keys and values
 )
 
 // A load is a closed loop of requests.
@@ -31,6 +35,7 @@ type load struct {
 	Keys     int  // the number of shared keys; 0 gives each caller its own
 	Zipf     bool // otherwise all shared keys are equally likely
 	Duration time.Duration
+	Reload   int // the number of keys that a bulk load sets just before, which is not timed
 }
 
 // A worker runs loads in one member.
@@ -55,14 +60,24 @@ func (w *worker) run(ctx context.Context, l load) (ops int64, elapsed time.Durat
 		}
 	}
 
+	if l.Reload > 0 {
+		if _, _, err := w.run(ctx, load{Op: opFill, Callers: bulkCallers, Size: l.Size, Keys: l.Reload}); err != nil {
+			return 0, 0, err
+		}
+	}
+
 	start := time.Now()
 	switch l.Op {
-	case opKeys:
-		ops, err = w.countKeys(ctx)
+	case opKeys, opExport:
+		count := w.countKeys
+		if l.Op == opExport {
+			count = w.countEntries
+		}
+		ops, err = count(ctx)
 		if err == nil && ops != int64(l.Keys) {
 			err = fmt.Errorf("listed %d keys of %d", ops, l.Keys)
 		}
-	case opFill:
+	case opFill, opClear:
 		var taken atomic.Int64
 		ops, err = w.repeat(ctx, l, func(*caller) (string, bool) {
 			i := l.From + int(taken.Add(1)) - 1
@@ -107,8 +122,11 @@ func (w *worker) repeat(ctx context.Context, l load, next func(*caller) (key str
 
 var errWrongValue = errors.New("wrong value")
 
-// request gets or sets a key. Each value begins with its key, which a get checks.
+// request gets or writes a key. Each value begins with its key, which a get checks.
 func (w *worker) request(ctx context.Context, l load, c *caller, key string) error {
+	if l.Op == opClear {
+		return w.clear(ctx, key)
+	}
 	if c.random.Float64() < l.Gets {
 		value, err := w.get(ctx, key)
 		if err == nil && (len(value) != l.Size || string(value[:len(key)]) != key) {
@@ -119,6 +137,9 @@ func (w *worker) request(ctx context.Context, l load, c *caller, key string) err
 
 	copy(c.value, w.noise[c.random.IntN(len(w.noise)-l.Size):])
 	copy(c.value, key)
+	if l.Op == opUpdate {
+		return w.update(ctx, key, c.value)
+	}
 	return w.set(ctx, key, c.value)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -91,8 +92,28 @@ func (m *ourMember) get(ctx context.Context, key string) ([]byte, error) {
 	return values[0], nil
 }
 
-func (m *ourMember) countKeys(ctx context.Context) (n int64, err error) {
-	for _, err := range m.store.Keys(ctx) {
+func (m *ourMember) update(ctx context.Context, key string, value []byte) error {
+	return retry(func() error {
+		_, version, err := m.store.Get(ctx, key)
+		if err == nil {
+			_, err = m.store.Put(ctx, key, version, value)
+		}
+		return err
+	})
+}
+
+func (m *ourMember) clear(ctx context.Context, key string) error {
+	return retry(func() error { return m.store.Clear(ctx, key) })
+}
+
+func (m *ourMember) countEntries(ctx context.Context) (int64, error) {
+	return count(m.store.Export(ctx))
+}
+
+func (m *ourMember) countKeys(ctx context.Context) (int64, error) { return count(m.store.Keys(ctx)) }
+
+func count[T any](all iter.Seq2[T, error]) (n int64, err error) {
+	for _, err := range all {
 		if err != nil {
 			return n, err
 		}

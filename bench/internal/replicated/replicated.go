@@ -41,9 +41,9 @@ type smallStore struct {
 }
 
 var smallStores = []smallStore{
-	{64, 200, goal{1.3}, goal{2}},
+	{64, 200, goal{1.5}, goal{2}},
 	{64, 20_000, goal{1.2}, goal{1, 2}},
-	{1, 200, goal{0.8}, goal{2}},
+	{1, 200, goal{1.2}, goal{2}},
 	{1, 20_000, goal{0.8}, goal{1.2}},
 }
 

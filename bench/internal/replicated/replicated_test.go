@@ -28,7 +28,7 @@ func TestAllContendersServe(t *testing.T) {
 		rates int
 	}{
 		{"small", smallStore{callers: 2, size: 200}.run, 2},
-		{"large", runLarge, len(largeRows) + 2},
+		{"large", runLarge, len(largeRows) + 3},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

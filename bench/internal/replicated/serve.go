@@ -19,7 +19,10 @@ type member interface {
 	await(ctx context.Context) error // returns once the member serves, and has its keys
 	set(ctx context.Context, key string, value []byte) error
 	get(ctx context.Context, key string) ([]byte, error)
-	countKeys(ctx context.Context) (int64, error) // by listing them
+	update(ctx context.Context, key string, value []byte) error // reads the key, and replaces what it has read
+	clear(ctx context.Context, key string) error
+	countEntries(ctx context.Context) (int64, error) // by reading all values
+	countKeys(ctx context.Context) (int64, error)    // by listing them
 }
 
 // An order is a line of a child's input. It has one field.
