@@ -50,8 +50,8 @@ func TestExpiryWalks(t *testing.T) {
 func TestExpiryBugsAreFound(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs in one goroutine")
 	for b, first := range map[bug]uint64{
-		anyClock: 27, noDeletion: 2, listByQuorum: 35, blindLapse: 302, lateRaise: 2, raiseExpired: 3, noConfirmation: 122, commonByQuorum: 1917,
-		commonAfterMove: 128,
+		anyClock: 9, noDeletion: 1, listByQuorum: 448, blindLapse: 2572973, lateRaise: 8, raiseExpired: 53, noConfirmation: 122,
+		commonByQuorum: 9554843, commonAfterMove: 20826065,
 	} {
 		t.Run(string(b), func(t *testing.T) {
 			const seeds = 5_000
