@@ -82,9 +82,6 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	}
 	defer j.end()
 	stored, g := v.Locate(x.key)
-	if _, err := v.admit(l, g, mergesOf); err != nil {
-		return err
-	}
 
 	var r reading
 	var err error

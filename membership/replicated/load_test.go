@@ -85,7 +85,7 @@ func closedLoop(callers int, d time.Duration, request func() error) (rate float6
 }
 
 // An outcome counts the requests of an open loop.
-type outcome struct{ succeeded, refused, refusedLate atomic.Int64 }
+type outcome struct{ succeeded, refused, refusedLate, failed atomic.Int64 }
 
 // openLoop starts requests at a fixed rate for the time d, and counts those that end after its first second.
 func openLoop(rate float64, d time.Duration, request func() error, running *sync.WaitGroup) *outcome {
@@ -97,10 +97,12 @@ func openLoop(rate float64, d time.Duration, request func() error, running *sync
 			case time.Since(start) < time.Second || time.Since(start) > d:
 			case err == nil:
 				o.succeeded.Add(1)
-			case errors.Is(err, ErrOverloaded) && errors.Is(err, ErrUnavailable) && time.Since(began) < 50*time.Millisecond:
+			case errors.Is(err, ErrOverloaded) && errors.Is(err, ErrUnavailable) && time.Since(began) <= maxWait:
 				o.refused.Add(1)
 			case errors.Is(err, ErrOverloaded):
 				o.refusedLate.Add(1)
+			default:
+				o.failed.Add(1)
 			}
 		})
 	}
@@ -138,7 +140,7 @@ func TestGoodputUnderOverload(t *testing.T) {
 					defer running.Wait()
 					o := openLoop(factor*capacity, d, request, &running)
 					goodput := float64(o.succeeded.Load()) / (d - time.Second).Seconds()
-					t.Logf("capacity %.0f, goodput %.0f, refused %d at once and %d later", capacity, goodput, o.refused.Load(), o.refusedLate.Load())
+					t.Logf("capacity %.0f, goodput %.0f, refused %d in time and %d later, failed %d", capacity, goodput, o.refused.Load(), o.refusedLate.Load(), o.failed.Load())
 					if goodput < 0.9*capacity || o.refused.Load() < 10*o.refusedLate.Load() {
 						t.Error("the goodput is too low, or too many refusals are late")
 					}
@@ -196,6 +198,66 @@ func TestRequestsOfANodeAreBounded(t *testing.T) {
 		running.Wait()
 		if load.jobs.Load() != 0 || load.bytes.Load() != 0 {
 			c.Errorf("%d requests with %d bytes remain", load.jobs.Load(), load.bytes.Load())
+		}
+	})
+}
+
+// Three links of 1 MB/s bring the client 150 values a second, and it asks for twice as many.
+func TestGoodputOfAClient(t *testing.T) {
+	scenarioWith(t, options{nodes: 3, pace: defaultPace}, func(c *cluster) {
+		client, value := c.addClient("client"), make([]byte, 20<<10)
+		const keys, d = 60, 6 * time.Second
+		for i := range keys {
+			c.ok(client.Set(c.Context(), fmt.Sprint(i), value))
+		}
+		c.Network().Set(transporttest.Any, "client", transporttest.Faults{Rate: 1 << 20})
+
+		var count atomic.Int64
+		var running sync.WaitGroup
+		defer running.Wait()
+		request := func() error {
+			ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+			defer cancel()
+			_, _, err := client.Get(ctx, fmt.Sprint(count.Add(1)%keys))
+			return err
+		}
+		openLoop(300, d, request, &running) // the connections first deliver what the client has asked for without a limit
+		if goodput := float64(openLoop(300, d, request, &running).succeeded.Load()) / (d - time.Second).Seconds(); goodput < 135 {
+			t.Errorf("%.0f gets a second succeed", goodput)
+		}
+	})
+}
+
+// However many requests wait for replicas that are down, each must say so.
+func TestOutageIsNoOverload(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.kill("n2", "n3")
+		c.wantUnavailable("n1", "k")
+		var requests sync.WaitGroup
+		for i := range firstLimit + 1 {
+			requests.Go(func() {
+				if _, _, err := c.store("n1").Get(c.Context(), fmt.Sprint(i)); !errors.Is(err, errNoQuorum) {
+					c.Errorf("got %v", err)
+				}
+			})
+		}
+		requests.Wait()
+	})
+}
+
+// The writes wait for the confirmations of their caller, and not for the replicas.
+func TestDistantCallerIsNoOverload(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client, member := c.addClient("client"), c.ownerOf("k")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink("client", member, 1500*time.Millisecond)
+		var writes sync.WaitGroup
+		for range writesPerKey {
+			writes.Go(func() { _ = client.Set(c.Context(), "k", nil) })
+		}
+		writes.Wait()
+		if l := c.store(member).member.Load().limiters.of(lane{member, true}, nil); l.limit < firstLimit {
+			c.Errorf("the limit has fallen to %d", l.limit)
 		}
 	})
 }
