@@ -58,9 +58,10 @@ func TestBrowserWarnsOfARemovalThatAStoreCannotFollow(t *testing.T) {
 		}
 	}
 
+	// Without two members the store would have no quorum, and its own line would have the procedure.
+	script(t, nodes[3], cli.ExitOK, "leave")
 	nodes[2].Close()
-	nodes[3].Close()
-	r.until(problems+`.some(text => text.includes('If they will not return, add 1 node for the replicated store, run '))`, time.Minute)
+	r.until(problems+`.some(text => text.includes('If it will not return, add 1 node for the replicated store, run '))`, time.Minute)
 }
 
 func TestBrowserExplainsUnusualInput(t *testing.T) {
