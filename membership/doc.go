@@ -8,15 +8,16 @@
 //		Cookie: cookie, // from transport.NewCookie, and the same on all nodes
 //	})
 //	defer node.Close()
-//	server, err := genserver.Start(node.Kernel(), "greeter", initGreeter)
+//
+//	var Hello = genserver.Method[string, string]{Server: "greeter", Name: "hello"}
+//	server, err := genserver.Start(node.Kernel(), Hello.Server, initGreeter) // which calls Hello.Handle
 //	err = node.WaitConverged(ctx) // fails if a seed or the cookie is wrong
 //
 //	pool := node.Pool("greeters")
 //	err = pool.Register(ctx) // take a share of the pool's keys
 //
-//	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
-//	reply, err := membership.CallPool[string](ctx, pool, call)
-//	err = pool.Cast(ctx, call) // one-way
+//	reply, err := pool.Call(ctx, Hello, "user:42", "Ada")
+//	err = pool.Send(ctx, Hello, "user:42", "Ada") // one-way
 //
 //	select {
 //	case <-shutdown: // for example on SIGTERM, which must not end ctx
@@ -33,7 +34,7 @@
 // [Start] runs a node. The node joins a cluster through the seed addresses in
 // Config.Join, or when you call [Cluster.Meet]. A [Pool] divides keys among the members that
 // are ready. For keys with a fixed home, [Cluster.Owner] returns the owner even if it is down,
-// and [CallKey] calls that member; it fails over only if you set KeyCall.Copies.
+// and [Cluster.CallOwner] calls that member; it fails over only if you set Method.Copies.
 //
 // Nodes communicate through package transport, which authenticates and encrypts every
 // connection with a shared secret, the cookie. To run your own servers over the same

@@ -29,11 +29,14 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
+// add adds a number to a counter, and returns the total.
+var add = genserver.Method[int, int]{Server: "counter", Name: "add"}
+
 // counter is the server's init function. Its state is one number, which needs no lock
 // because handlers run one at a time.
 func counter(_ context.Context, s *genserver.Server) error {
 	total := 0
-	genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, n int) (int, error) {
+	add.Handle(s, func(_ context.Context, _ genserver.From, n int) (int, error) {
 		total += n
 		return total, nil
 	})
@@ -46,20 +49,20 @@ func start(ctx context.Context, id string) (*transport.Kernel, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := genserver.Start(k, "counter", counter); err != nil {
+	if _, err := genserver.Start(k, add.Server, counter); err != nil {
 		k.Close()
 		return nil, err
 	}
 	return k, nil
 }
 
-// addTo adds n to the counter at ref, which may be local or remote.
-func addTo(ctx context.Context, out io.Writer, k *transport.Kernel, ref string, n int) error {
-	total, err := genserver.Call[int](ctx, k, ref, "add", n)
+// addTo adds n to the counter on a node, which may be local or remote.
+func addTo(ctx context.Context, out io.Writer, k *transport.Kernel, node string, n int) error {
+	total, err := add.Call(ctx, k, node, n)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s adds %d to %s: %d\n", k.ID(), n, ref, total)
+	fmt.Fprintf(out, "%s adds %d to the counter on %s: %d\n", k.ID(), n, node, total)
 	return nil
 }
 
@@ -79,8 +82,8 @@ func count(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	for n, k := range []*transport.Kernel{a, b} {
-		for _, ref := range []string{"counter", "counter@a", "counter@b"} {
-			if err := addTo(ctx, out, k, ref, n+1); err != nil {
+		for _, node := range []string{"a", "b"} {
+			if err := addTo(ctx, out, k, node, n+1); err != nil {
 				return err
 			}
 		}
@@ -88,10 +91,9 @@ func count(ctx context.Context, out io.Writer) error {
 
 	sum := 0
 	var missing []string
-	refs := append(genserver.Refs("counter", "a", "b"), "counter@nowhere")
-	for ref, r := range genserver.MultiCall[int](ctx, a, refs, "add", 0) {
+	for node, r := range add.MultiCall(ctx, a, []string{"a", "b", "nowhere"}, 0) {
 		if r.Err != nil {
-			missing = append(missing, ref)
+			missing = append(missing, node)
 			continue
 		}
 		sum += r.Reply

@@ -6,13 +6,11 @@ import (
 )
 
 func TestBothNodesCount(t *testing.T) {
-	const want = `a adds 1 to counter: 1
-a adds 1 to counter@a: 2
-a adds 1 to counter@b: 1
-b adds 2 to counter: 3
-b adds 2 to counter@a: 4
-b adds 2 to counter@b: 5
-total 9; no reply from [counter@nowhere]
+	const want = `a adds 1 to the counter on a: 1
+a adds 1 to the counter on b: 1
+b adds 2 to the counter on a: 3
+b adds 2 to the counter on b: 3
+total 6; no reply from [nowhere]
 `
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), &out, &errs); code != 0 {

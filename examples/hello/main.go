@@ -21,6 +21,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// hello is the server's only method. Both its request and its reply are strings.
+var hello = genserver.Method[string, string]{Server: "greeter", Name: "hello"}
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
@@ -55,17 +58,17 @@ func serve(ctx context.Context, addr string, out io.Writer) error {
 	}
 	defer k.Close()
 	greeter := func(_ context.Context, s *genserver.Server) error {
-		genserver.Handle(s, "hello", func(_ context.Context, from genserver.From, name string) (string, error) {
+		hello.Handle(s, func(_ context.Context, from genserver.From, name string) (string, error) {
 			return fmt.Sprintf("world, says ada to %s on %s", name, from.Node()), nil
 		})
 		return nil
 	}
-	server, err := genserver.Start(k, "greeter", greeter)
+	server, err := genserver.Start(k, hello.Server, greeter)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "listening on", k.Addr())
-	if err := ask(ctx, k, "greeter", out); err != nil {
+	if err := ask(ctx, k, k.ID(), out); err != nil {
 		return err
 	}
 
@@ -88,15 +91,15 @@ func call(ctx context.Context, addr string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return ask(ctx, k, "greeter@"+node, out)
+	return ask(ctx, k, node, out)
 }
 
 // ask calls the server. The code is the same for a local server and a remote one.
-func ask(ctx context.Context, k *transport.Kernel, server string, out io.Writer) error {
-	answer, err := genserver.Call[string](ctx, k, server, "hello", "you")
+func ask(ctx context.Context, k *transport.Kernel, node string, out io.Writer) error {
+	answer, err := hello.Call(ctx, k, node, "you")
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s: %s\n", server, answer)
+	fmt.Fprintf(out, "%s@%s: %s\n", hello.Server, node, answer)
 	return nil
 }

@@ -32,7 +32,7 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 func TestHelloInTwoProcesses(t *testing.T) {
 	server := proc.New(t, command(t, "serve", "127.0.0.1:0"))
 	addr := strings.TrimPrefix(server.Line(t), "listening on ")
-	if said := server.Line(t); said != "greeter: world, says ada to you on ada" {
+	if said := server.Line(t); said != "greeter@ada: world, says ada to you on ada" {
 		t.Fatalf("the serving process printed %q", said)
 	}
 	start := time.Now()

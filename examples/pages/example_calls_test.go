@@ -9,6 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+var Hello = genserver.Method[string, string]{Server: "greeter", Name: "hello"}
+
 // This example, shown in docs/how-to/call-a-server.md, calls one server locally and remotely.
 func Example_callsBetweenNodes() {
 	ctx := context.Background()
@@ -28,21 +30,25 @@ func Example_callsBetweenNodes() {
 	}
 
 	greeter := func(_ context.Context, s *genserver.Server) error {
-		genserver.Handle(s, "hello", func(_ context.Context, from genserver.From, name string) (string, error) {
+		Hello.Handle(s, func(_ context.Context, from genserver.From, name string) (string, error) {
 			return "world, " + name + " on " + from.Node(), nil
 		})
 		return nil
 	}
-	if _, err := genserver.Start(ada, "greeter", greeter); err != nil {
+	if _, err := genserver.Start(ada, Hello.Server, greeter); err != nil {
 		log.Fatal(err)
 	}
 
-	here, err := genserver.Call[string](ctx, ada, "greeter", "hello", "you")
-	there, err2 := genserver.Call[string](ctx, bob, "greeter@ada", "hello", "you")
+	here, err := Hello.Call(ctx, ada, "ada", "you")
+	there, err2 := Hello.Call(ctx, bob, "ada", "you")
 
 	fmt.Println(here, err)
 	fmt.Println(there, err2)
+
+	reply, err := genserver.Call[string](ctx, bob, "greeter@ada", "hello", "you")
+	fmt.Println(reply, err)
 	// Output:
 	// world, you on ada <nil>
+	// world, you on bob <nil>
 	// world, you on bob <nil>
 }

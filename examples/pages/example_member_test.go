@@ -29,8 +29,9 @@ func servePool(ctx context.Context, config membership.Config, name string) error
 	}
 	defer node.Close()
 
+	work := genserver.Method[string, string]{Server: name, Name: "work"}
 	server, err := genserver.Start(node.Kernel(), name, func(_ context.Context, s *genserver.Server) error {
-		genserver.Handle(s, "work", func(_ context.Context, _ genserver.From, key string) (string, error) {
+		work.Handle(s, func(_ context.Context, _ genserver.From, key string) (string, error) {
 			return node.ID() + " handled " + key, nil
 		})
 		return nil

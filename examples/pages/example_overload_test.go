@@ -44,13 +44,18 @@ func (db catalog) price(ctx context.Context, item string) (int, error) {
 	}
 }
 
+var (
+	Price = genserver.Method[string, int]{Server: "prices", Name: "price"}
+	Quote = genserver.Method[string, int]{Server: "quotes", Name: "quote"}
+)
+
 // startPrices starts a worker that can answer 10 calls in each queryTime.
 func startPrices(t *testing.T, node *membership.Cluster, queryTime time.Duration) {
 	db := catalog{make(chan struct{}, 10), queryTime}
 
 	priceServer := func(_ context.Context, s *genserver.Server) error {
 		s.SetMaxAsync(10) // db has 10 connections
-		genserver.Handle(s, "price", func(ctx context.Context, from genserver.From, item string) (int, error) {
+		Price.Handle(s, func(ctx context.Context, from genserver.From, item string) (int, error) {
 			return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
 				return db.price(ctx, item)
 			})
@@ -81,8 +86,7 @@ func priceRoute(node *membership.Cluster) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
 		item := r.FormValue("item")
-		call := membership.KeyCall{Key: item, Server: "prices", Event: "price", Value: item}
-		price, err := membership.CallPool[int](ctx, node.Pool("prices"), call)
+		price, err := node.Pool("prices").Call(ctx, Price, item, item) // Price is a genserver.Method[string, int]
 		switch {
 		case errors.Is(err, transport.ErrOverload):
 			w.Header().Set("Retry-After", "1")
@@ -97,9 +101,9 @@ func priceRoute(node *membership.Cluster) http.HandlerFunc {
 }
 
 // callWithRetries makes up to three attempts, which share the deadline of ctx.
-func callWithRetries(ctx context.Context, pool *membership.Pool, call membership.KeyCall) (int, error) {
+func callWithRetries(ctx context.Context, pool *membership.Pool, item string) (int, error) {
 	for attempt := 1; ; attempt++ {
-		reply, err := membership.CallPool[int](ctx, pool, call)
+		reply, err := pool.Call(ctx, Price, item, item)
 		refused := errors.Is(err, transport.ErrOverload) && transport.NotDelivered(err)
 		if !refused || attempt == 3 {
 			return reply, err
@@ -142,7 +146,7 @@ func quoteServer(_ context.Context, s *genserver.Server) error {
 	members := &bulkhead{limit: 32, open: make(map[string]int)}
 	s.SetMaxAsync(256) // fewer than eight slow members cannot take all of these
 
-	genserver.Handle(s, "quote", func(ctx context.Context, from genserver.From, item string) (int, error) {
+	Quote.Handle(s, func(ctx context.Context, from genserver.From, item string) (int, error) {
 		return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
 			pool := service.NodeOf(ctx).Pool("prices")
 			owner, _ := pool.Ring().Owner(item)
@@ -151,8 +155,7 @@ func quoteServer(_ context.Context, s *genserver.Server) error {
 			}
 			defer members.leave(owner)
 
-			call := membership.KeyCall{Key: item, Server: "prices", Event: "price", Value: item}
-			return membership.CallPool[int](ctx, pool, call)
+			return pool.Call(ctx, Price, item, item)
 		})
 	})
 	return nil
@@ -207,7 +210,7 @@ func TestOnlyRefusalsAreRetried(t *testing.T) {
 		var runs atomic.Int64
 		startServer(t, node, "prices", func(ctx context.Context, s *genserver.Server) error {
 			s.SetMailbox(genserver.Mailbox{Len: 1, Policy: genserver.Reject})
-			genserver.Handle(s, "price", func(_ context.Context, _ genserver.From, item string) (int, error) {
+			Price.Handle(s, func(_ context.Context, _ genserver.From, item string) (int, error) {
 				runs.Add(1)
 				time.Sleep(time.Microsecond)
 				if item == "busy" {
@@ -218,7 +221,7 @@ func TestOnlyRefusalsAreRetried(t *testing.T) {
 			return node.Pool("prices").Register(ctx)
 		})
 		price := func(item string) error {
-			_, err := callWithRetries(t.Context(), node.Pool("prices"), membership.KeyCall{Server: "prices", Event: "price", Value: item})
+			_, err := callWithRetries(t.Context(), node.Pool("prices"), item)
 			return err
 		}
 
@@ -245,7 +248,7 @@ func TestSlowMemberLeavesTheHealthyOneAlone(t *testing.T) {
 		c := clustertest.New(t, 3)
 		startPrices(t, c.Node("n2"), 100*time.Millisecond)
 		startServer(t, c.Node("n3"), "prices", func(ctx context.Context, s *genserver.Server) error {
-			genserver.Handle(s, "price", func(context.Context, genserver.From, string) (int, error) { return 0, genserver.Later })
+			Price.Handle(s, func(context.Context, genserver.From, string) (int, error) { return 0, genserver.Later })
 			return c.Node("n3").Pool("prices").Register(ctx)
 		})
 		node := c.Node("n1")
@@ -259,7 +262,7 @@ func TestSlowMemberLeavesTheHealthyOneAlone(t *testing.T) {
 				item += "x"
 			}
 			return func(ctx context.Context) bool {
-				_, err := genserver.Call[int](ctx, node.Kernel(), "quotes", "quote", item)
+				_, err := Quote.Call(ctx, node.Kernel(), node.ID(), item)
 				return err == nil
 			}
 		}

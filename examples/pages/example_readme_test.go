@@ -24,8 +24,8 @@ func Example_callPool() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		server, err := genserver.Start(node.Kernel(), "greeter", func(_ context.Context, s *genserver.Server) error {
-			genserver.Handle(s, "hello", func(_ context.Context, _ genserver.From, name string) (string, error) {
+		server, err := genserver.Start(node.Kernel(), Hello.Server, func(_ context.Context, s *genserver.Server) error {
+			Hello.Handle(s, func(_ context.Context, _ genserver.From, name string) (string, error) {
 				return id + " greets " + name, nil
 			})
 			return nil
@@ -44,12 +44,12 @@ func Example_callPool() {
 	}
 
 	node := ams
-	pool := node.Pool("greeters") // node is from membership.Start, and runs the server "greeter"
+	hello := genserver.Method[string, string]{Server: "greeter", Name: "hello"} // request and reply types
+	pool := node.Pool("greeters")                                               // node runs a server that handles hello
 	if err := pool.Register(ctx); err != nil {
 		log.Fatal(err)
 	}
-	call := membership.KeyCall{Key: "user:42", Server: "greeter", Event: "hello", Value: "Ada"}
-	reply, err := membership.CallPool[string](ctx, pool, call) // runs on the owner of user:42
+	reply, err := pool.Call(ctx, hello, "user:42", "Ada") // runs on the owner of user:42
 	fmt.Println(reply, err)
 	drainErr := pool.Drain(ctx) // leave the pool; senders now choose other members
 	stopErr := server.Stop(ctx) // finish the requests that this node has accepted

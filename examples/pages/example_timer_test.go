@@ -10,6 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+var Count = genserver.Method[int, struct{}]{Server: "stats", Name: "count"}
+var Flush = genserver.Method[struct{}, struct{}]{Server: "stats", Name: "flush"}
+
 func TestTimerFlushesEachIntervalAndAtTheStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		flushed := make(chan int, 2)
@@ -17,16 +20,16 @@ func TestTimerFlushesEachIntervalAndAtTheStop(t *testing.T) {
 
 		statsServer := func(_ context.Context, s *genserver.Server) error {
 			count := 0
-			genserver.Handle(s, "count", func(_ context.Context, _ genserver.From, n int) (struct{}, error) {
+			Count.Handle(s, func(_ context.Context, _ genserver.From, n int) (struct{}, error) {
 				count += n
 				return struct{}{}, nil
 			})
-			genserver.Handle(s, "flush", func(context.Context, genserver.From, struct{}) (struct{}, error) {
+			Flush.Handle(s, func(context.Context, genserver.From, struct{}) (struct{}, error) {
 				report(count)
 				count = 0
 				return struct{}{}, nil
 			})
-			s.Every(10*time.Second, "flush", struct{}{})
+			Flush.Every(s, 10*time.Second, struct{}{})
 			s.OnStop(func(error) { report(count) }) // the count since the last tick
 			return nil
 		}
@@ -37,19 +40,19 @@ func TestTimerFlushesEachIntervalAndAtTheStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer k.Close()
-		server, err := genserver.Start(k, "stats", statsServer)
+		server, err := genserver.Start(k, Count.Server, statsServer)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		if err := genserver.Cast(ctx, k, "stats", "count", 2); err != nil {
+		if err := Count.Cast(ctx, k, k.ID(), 2); err != nil {
 			t.Fatal(err)
 		}
 		if got := <-flushed; got != 2 {
 			t.Errorf("the timer reported %d, want 2", got)
 		}
 
-		if err := genserver.Cast(ctx, k, "stats", "count", 3); err != nil {
+		if err := Count.Cast(ctx, k, k.ID(), 3); err != nil {
 			t.Fatal(err)
 		}
 		if err := server.Stop(ctx); err != nil {

@@ -88,7 +88,7 @@ func run(ctx context.Context, config service.Config) error {
 	prometheus.MustRegister(latency)
 	config.Node.Interceptors = []transport.Interceptor{observe.Tracing(tp), latency.Interceptor()}
 	config.Metrics = observe.Handler
-	config.Servers = map[string]func(context.Context, *genserver.Server) error{"visits": countVisits(config.Node.ID)}
+	config.Servers = map[string]func(context.Context, *genserver.Server) error{visit.Server: countVisits(config.Node.ID)}
 	config.Handler = func(node *membership.Cluster) http.Handler {
 		mux := http.NewServeMux()
 		mux.Handle("POST /visits/{key}", otelhttp.NewHandler(forwardVisit(node), "visit"))

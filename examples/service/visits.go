@@ -21,6 +21,9 @@ type count struct {
 	Visits int    `json:"visits"`
 }
 
+// visit counts a visit to the key in its request.
+var visit = genserver.Method[string, count]{Server: "visits", Name: "visit"}
+
 // forwardVisit returns the HTTP handler, which calls the key's owner in the pool. The keys of
 // a node that stops or dies go to the others.
 func forwardVisit(node *membership.Cluster) http.HandlerFunc {
@@ -33,8 +36,7 @@ func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 
 		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 		defer cancel()
-		call := membership.KeyCall{Key: key, Server: "visits", Event: "visit", Value: key}
-		reply, err := membership.CallPool[count](ctx, node.Pool("visits"), call)
+		reply, err := node.Pool("visits").Call(ctx, visit, key, key)
 		if err != nil {
 			slog.Warn("visit failed", "key", key, "err", err)
 			http.Error(w, "the key's owner did not reply", http.StatusBadGateway)
@@ -53,7 +55,7 @@ func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 func countVisits(id string) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		visits := make(map[string]int)
-		genserver.Handle(s, "visit", func(_ context.Context, _ genserver.From, key string) (count, error) {
+		visit.Handle(s, func(_ context.Context, _ genserver.From, key string) (count, error) {
 			visits[key]++
 			return count{Node: id, Visits: visits[key]}, nil
 		})

@@ -36,12 +36,15 @@ type result struct {
 	Start  int    `cbor:"start"` // the instance of the worker that ran it, counted from 1
 }
 
+// square runs a job.
+var square = genserver.Method[string, result]{Server: "worker", Name: "square"}
+
 // worker returns the server's init function, which runs again at each restart.
 func worker(starts *int) func(ctx context.Context, s *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		*starts++
 		start := *starts
-		genserver.Handle(s, "square", func(_ context.Context, _ genserver.From, job string) (result, error) {
+		square.Handle(s, func(_ context.Context, _ genserver.From, job string) (result, error) {
 			n, err := strconv.Atoi(job)
 			if err != nil {
 				panic(err) // a deliberate bug: invalid jobs are not handled
@@ -64,17 +67,17 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 		Strategy:  genserver.OneForOne,
 		Intensity: 2,
 		Period:    time.Minute,
-		Children:  []genserver.Child{{Name: "worker", Init: worker(&starts)}},
+		Children:  []genserver.Child{{Name: square.Server, Init: worker(&starts)}},
 	}))
 	if err != nil {
 		return err
 	}
 	downs := make(chan genserver.Down, 1)
-	watch := func() { genserver.Monitor(k, "worker", func(d genserver.Down) { downs <- d }) }
+	watch := func() { genserver.Monitor(k, square.Server, func(d genserver.Down) { downs <- d }) }
 	watch()
 
 	for _, job := range jobs {
-		r, err := genserver.Call[result](ctx, k, "worker", "square", job)
+		r, err := square.Call(ctx, k, k.ID(), job)
 		switch {
 		case errors.Is(err, transport.ErrCrashed):
 			fmt.Fprintf(out, "job %s crashed the worker\n", job)
@@ -96,7 +99,7 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 	}
 
 	for range 2 { // exceed the restart limit
-		if _, err := genserver.Call[result](ctx, k, "worker", "square", "x"); err == nil {
+		if _, err := square.Call(ctx, k, k.ID(), "x"); err == nil {
 			return errors.New("a non-numeric job succeeded")
 		}
 	}

@@ -13,7 +13,7 @@
 //	if err != nil {
 //		log.Fatal(err)
 //	}
-//	config.Servers = map[string]func(context.Context, *genserver.Server) error{"greeter": greeter}
+//	config.Servers = map[string]func(context.Context, *genserver.Server) error{Hello.Server: greeter}
 //	config.OnReady = func(node *membership.Cluster) {
 //		if err := node.Pool("greeters").Register(ctx); err != nil {
 //			log.Fatal(err)
@@ -23,7 +23,7 @@
 //		log.Fatal(err)
 //	}
 //
-// Any node can then reach the worker that owns a key with [membership.CallPool]. Run drains the
+// Any node can then reach the worker that owns a key with [membership.Pool.Call]. Run drains the
 // pools and stops the servers itself. Config.Handler adds your HTTP routes, and Config.Metrics
 // adds metrics. The worker needs no database.
 //

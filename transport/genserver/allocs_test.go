@@ -50,6 +50,20 @@ func TestAllocationsWithoutInterceptors(t *testing.T) {
 			if got > tt.want {
 				t.Errorf("%s from %s to %s: %v allocations, want at most %v", tt.event, tt.k.ID(), tt.ref, got, tt.want)
 			}
+
+			m := intMethod{Server: "s", Name: tt.event}
+			got = testing.AllocsPerRun(500, func() {
+				if tt.event == "cast" {
+					want(t, m.Cast(ctx, tt.k, "b", 1), nil)
+					<-handled
+					return
+				}
+				_, err := m.Call(ctx, tt.k, "b", 1)
+				want(t, err, nil)
+			})
+			if got > tt.want {
+				t.Errorf("%s of a Method from %s: %v allocations, want at most %v", tt.event, tt.k.ID(), got, tt.want)
+			}
 		}
 	})
 }

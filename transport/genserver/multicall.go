@@ -21,23 +21,31 @@ type Result[Rep any] struct {
 // The calls start when iteration begins. Breaking out of the loop cancels the calls
 // that are still in flight.
 func MultiCall[Rep any](ctx context.Context, k Kernel, refs []string, event string, req any) iter.Seq2[string, Result[Rep]] {
+	return callEach(ctx, refs, func(ctx context.Context, ref string) (Rep, error) {
+		return Call[Rep](ctx, k, ref, event, req)
+	})
+}
+
+// callEach implements [MultiCall] for destinations of any form.
+func callEach[Rep any](ctx context.Context, destinations []string,
+	call func(ctx context.Context, to string) (Rep, error)) iter.Seq2[string, Result[Rep]] {
 	return func(yield func(string, Result[Rep]) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		type end struct {
-			ref    string
+			to     string
 			result Result[Rep]
 		}
-		ends := make(chan end, len(refs)) // buffered, so that no goroutine blocks if the loop ends early
-		for _, ref := range refs {
+		ends := make(chan end, len(destinations)) // buffered, so that no goroutine blocks if the loop ends early
+		for _, to := range destinations {
 			go func() {
-				rep, err := Call[Rep](ctx, k, ref, event, req)
-				ends <- end{ref, Result[Rep]{rep, err}}
+				rep, err := call(ctx, to)
+				ends <- end{to, Result[Rep]{rep, err}}
 			}()
 		}
-		for range refs {
+		for range destinations {
 			e := <-ends
-			if !yield(e.ref, e.result) {
+			if !yield(e.to, e.result) {
 				return
 			}
 		}

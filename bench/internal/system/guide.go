@@ -34,7 +34,7 @@ func Guide(traced bool) []System {
 
 	ours := System{
 		Name: "pool" + suffix, Kind: Ours, Codec: "CBOR",
-		Note:  "this project: CallPool from a client to an Async handler under service.Run" + note,
+		Note:  "this project: Pool.Call from a client to an Async handler under service.Run" + note,
 		Serve: func(*Sink) (*Server, error) { return serveGuide(traced) },
 		Dial:  func(addr string) (Client, error) { return dialGuide(addr, traced) },
 	}
@@ -75,9 +75,12 @@ func guideInterceptors(traced bool) []transport.Interceptor {
 	return []transport.Interceptor{observe.Tracing(newTracerProvider()), observe.NewLatency().Interceptor()}
 }
 
+// guideOrder is the method of the worker.
+var guideOrder = genserver.Method[Order, Order]{Server: oursEcho, Name: "order"}
+
 func guideServer(_ context.Context, s *genserver.Server) error {
 	s.SetMaxAsync(guideAsync)
-	genserver.Handle(s, "order", func(ctx context.Context, from genserver.From, req Order) (Order, error) {
+	guideOrder.Handle(s, func(ctx context.Context, from genserver.From, req Order) (Order, error) {
 		return genserver.Async(ctx, from, func(context.Context) (Order, error) { return req, nil })
 	})
 	return nil
@@ -127,7 +130,7 @@ func dialGuide(addr string, traced bool) (Client, error) {
 func (c guideClient) CallStruct(req Order) (Order, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), replyMax)
 	defer cancel()
-	return membership.CallPool[Order](ctx, c.pool, membership.KeyCall{Key: c.key(), Server: oursEcho, Event: "order", Value: req})
+	return c.pool.Call(ctx, guideOrder, c.key(), req)
 }
 
 // grpcWithDeadline gives each call a deadline.

@@ -21,7 +21,7 @@ func main() {
 		log.Fatal(err)
 	}
 	config.Servers = map[string]func(context.Context, *genserver.Server) error{
-		"counter": counter(config.Node.ID),
+		Visit.Server: counter(config.Node.ID),
 	}
 	config.Handler = routes
 	config.OnReady = func(node *membership.Cluster) {

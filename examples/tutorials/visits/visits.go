@@ -11,11 +11,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// Visit declares a method of the server, with the types of its request and its reply.
+var Visit = genserver.Method[string, string]{Server: "counter", Name: "visit"}
+
 // counter returns the function that sets up a node's server, which counts visits by key.
 func counter(id string) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		visits := make(map[string]int) // needs no lock: one handler runs at a time
-		genserver.Handle(s, "visit", func(_ context.Context, _ genserver.From, key string) (string, error) {
+		Visit.Handle(s, func(_ context.Context, _ genserver.From, key string) (string, error) {
 			visits[key]++
 			return fmt.Sprintf("node %s counted visit %d", id, visits[key]), nil
 		})
@@ -39,12 +42,7 @@ func routes(node *membership.Cluster) http.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 		defer cancel()
 		key := r.PathValue("key")
-		reply, err := membership.CallPool[string](ctx, pool, membership.KeyCall{
-			Key:    key, // selects the node
-			Server: "counter",
-			Event:  "visit",
-			Value:  key, // the handler's argument
-		})
+		reply, err := pool.Call(ctx, Visit, key, key) // the key selects the node, and is also the request
 		if err != nil {
 			log.Printf("visit failed: %q", err) // not for the client: it can name internal addresses
 			http.Error(w, "the visit failed", http.StatusBadGateway)
