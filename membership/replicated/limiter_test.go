@@ -77,19 +77,34 @@ func TestLimiterBoundsTheWait(t *testing.T) {
 func TestLimiterBoundsTheQueue(t *testing.T) {
 	withLimiter(t, func(l limited) {
 		l.limit = 0
-		l.all.waiting.Store(maxWaiting / 2)
 		waits := func() bool {
 			start := time.Now()
 			_ = l.request(time.Second, 0, nil)
 			return time.Since(start) > 0
 		}
 		if !waits() || waits() {
-			l.Error("half of the queue must be free for a burst, and closed after a refusal")
+			l.Error("the queue must be open for a burst, and short after a refusal")
 		}
 
 		elapse(2 * calmTime)
 		if l.all.waiting.Store(maxWaiting); waits() {
 			l.Error("a request has waited in a full queue")
+		}
+	})
+}
+
+func TestSomeRefusalsAreDelayed(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		s := c.store("n1")
+		m := s.member.Load()
+		m.limiters.waiting.Store(maxWaiting)
+		m.limiters.of(lane{node: "n1"}, m.view().HasNode).limit = 0
+		for _, want := range []time.Duration{maxWait, 0} {
+			start := time.Now()
+			if _, _, err := s.Get(c.Context(), "k"); !errors.Is(err, ErrOverloaded) || time.Since(start) != want {
+				c.Errorf("got %v after %v, want a refusal after %v", err, time.Since(start), want)
+			}
+			s.refused.Store(maxHeld)
 		}
 	})
 }
@@ -137,15 +152,16 @@ func TestLimiterKeepsFewRequestsOfANearStoreInAnOverload(t *testing.T) {
 			l.overload()
 		}
 		l.round(firstLimit, time.Minute, 20*ms, nil)
-		l.wantLimit(2*firstLimit, maxLimit)
+		l.wantLimit(2*firstLimit, nearLimit)
 	})
 }
 
 func TestLimiterGrowsGentlyInAnOverload(t *testing.T) {
 	withLimiter(t, func(l limited) {
+		l.limit = 8
 		l.overload()
 		l.round(8, time.Minute, 10*ms, nil)
-		l.wantLimit(1, 11)
+		l.wantLimit(9, 11)
 	})
 }
 

@@ -228,6 +228,21 @@ func TestGoodputOfAClient(t *testing.T) {
 	})
 }
 
+// The members are 60 ms apart, and their disks take 100 sets a second. Ten times as many arrive at an idle store.
+func TestGoodputOfADistantCluster(t *testing.T) {
+	scenarioWith(t, options{nodes: 3, pace: defaultPace}, func(c *cluster) {
+		c.delayLink(transporttest.Any, transporttest.Any, 30*time.Millisecond)
+		request := workload{size: 200, rate: 28 << 10, deadline: time.Second}.start(c)
+		var running sync.WaitGroup
+		defer running.Wait()
+		const d = 5 * time.Second
+		openLoop(1000, d, request, &running) // the disks first write what was admitted before any request had ended
+		if goodput := float64(openLoop(1000, d, request, &running).succeeded.Load()) / (d - time.Second).Seconds(); goodput < 70 {
+			t.Errorf("%.0f sets a second succeed", goodput)
+		}
+	})
+}
+
 // However many requests wait for replicas that are down, each must say so.
 func TestOutageIsNoOverload(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
