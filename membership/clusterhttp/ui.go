@@ -1,12 +1,13 @@
 package clusterhttp
 
 import (
-	"bytes"
+	"cmp"
 	"embed"
 	"fmt"
-	"html/template"
+	"io"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/clusterluck/clusterluck/membership"
 )
@@ -14,13 +15,54 @@ import (
 //go:embed static
 var files embed.FS
 
-var tmpl = template.Must(template.New("page.html").Funcs(template.FuncMap{
-	"percent": percent,
-	"words":   words,
-	"urgent":  urgentFirst,
-	"texts":   distinctTexts,
-	"safe":    safeLine,
-}).ParseFS(files, "static/page.html"))
+// ui serves the page. Its tables hold the current state, and its script keeps them up to date.
+func (h *Handler) ui(w http.ResponseWriter, r *http.Request) {
+	page, err := files.ReadFile("static/page.html")
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	_, _ = io.WriteString(w, string(fill(markup(page), slotsOf(h.look(r.Context())))))
+}
+
+// slotsOf returns the value of each slot of the page.
+func slotsOf(s state) map[string]any {
+	replicas := "unspecified"
+	if s.Replicas != 0 {
+		replicas = strconv.Itoa(s.Replicas)
+	}
+	own := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return s.Internal })
+	internal := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return !s.Internal })
+
+	return map[string]any{
+		"node":     safeLine(s.Node),
+		"ring":     cmp.Or(safeLine(s.Ring), "(none)"),
+		"layout":   safeLine(s.Layout),
+		"replicas": replicas,
+		"weight":   s.DefaultWeight,
+		"sentence": s.Sentence,
+		"ringless": markupIf(s.Registered && s.Alone, " data-ringless"),
+		"trouble":  markupIf(s.Trouble, ` class="trouble"`),
+
+		"problems":        lines(distinctTexts(s.Problems), problemItem),
+		"pools":           lines(s.Pools, poolRow),
+		"stores":          lines(s.Stores, storeRow),
+		"kinds":           lines(s.Kinds, kindRow),
+		"members":         lines(urgentFirst(s.Members), memberRow),
+		"entities":        lines(s.Entities, entityRow),
+		"links":           lines(s.Links, linkRow),
+		"servers":         lines(own, serverRow),
+		"internalServers": lines(internal, serverRow),
+
+		"hideProblems": markupIf(len(s.Problems) == 0, " hidden"),
+		"hidePools":    markupIf(len(s.Pools) == 0, " hidden"),
+		"hideStores":   markupIf(len(s.Stores) == 0, " hidden"),
+		"hideKinds":    markupIf(len(s.Kinds) == 0, " hidden"),
+		"hideEntities": markupIf(len(s.Entities) == 0, " hidden"),
+		"hideLinks":    markupIf(len(s.Links) == 0, " hidden"),
+	}
+}
 
 // percent formats a share of the keys. Those of a large cluster need a second decimal.
 func percent(share float64) string {
@@ -46,17 +88,6 @@ func distinctTexts(problems []Problem) (texts []string) {
 		texts = append(texts, p.Text)
 	}
 	return slices.Compact(texts)
-}
-
-// ui serves the page. Its tables hold the current state, and its script keeps them up to date.
-func (h *Handler) ui(w http.ResponseWriter, r *http.Request) {
-	var b bytes.Buffer
-	if err := tmpl.Execute(&b, h.look(r.Context())); err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = b.WriteTo(w)
 }
 
 // static serves one of the page's files.

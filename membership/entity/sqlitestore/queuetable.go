@@ -10,13 +10,18 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
 )
 
 type native = store.Native
 
+// local tells package service that no other machine can open the store.
+type local = roster.LocalStore
+
 // bind reads the schema, and offers the queue to the hosts.
 func (s *Store) bind(ctx context.Context) (err error) {
 	s.native = new(native)
+	s.local = roster.NewLocalStore(s)
 	store.SetReadOnly(s.native, readOnly)
 	store.Bind(s.native, s, queueTable{s})
 	s.schema, err = sqlbase.WatchSchema(ctx, s.detect)
