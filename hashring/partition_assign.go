@@ -5,6 +5,39 @@ import (
 	"slices"
 )
 
+// How a partition table is assigned
+//
+// Six nodes in the zones A and B hold four partitions, with three replicas each:
+//
+//	              place 0 (owner)   place 1   place 2
+//	partition 0   a1                b1        a2         <- a row
+//	partition 1   b2                a3        b3
+//	partition 2   a2                b3        b1
+//	partition 3   a3                b2        noNode     <- a vacancy
+//
+// The zone rule has level 1 and remainder 1 here: each zone has one replica of a partition, and one
+// zone has a second. Each node has a quota of 12/6 replicas, so a1 should fill the vacancy.
+//
+//	newShares   computes the zone rule and the quotas              (partition_shares.go)
+//	solve       keeps the old replicas, and fills the vacancies    (this file)
+//	balance     moves replicas until every load meets its quota    (partition_balance.go)
+//	spread      spreads the new replicas over the partitions       (partition_spread.go, only in Reassign)
+//
+// The owners are then chosen by solving the same problem again, with one replica per partition.
+//
+// Terms:
+//
+//   - row: the nodes that hold one partition. A place is an index into a row. A row fills from
+//     the left, so its vacancies come last.
+//   - zone rule: each zone has level replicas of a partition, or one per node if it has fewer
+//     nodes. The remainder is the number of zones that have one more.
+//   - load: the number of replicas on a node.
+//   - quota: a node's share of the replicas, rounded down (lo) and up (hi).
+//   - group: nodes whose shares add up to a whole number. Its ceils count the nodes that have yet
+//     to round up, and are negative if too many have.
+//   - score: the pseudorandom preference of a partition for a node. Lower is better.
+//   - new replica: a replica on a node that did not hold the partition before. Its cost is 1.
+
 // noNode marks a vacant place in a row.
 const noNode = -1
 
@@ -19,6 +52,15 @@ func newRows(partitions, width int) rows {
 }
 
 func (r rows) row(p int) []int32 { return r.nodes[p*r.width : (p+1)*r.width] }
+
+// owners returns the first place of each row, or rows of width 0 if r has that width.
+func (r rows) owners(partitions int) rows {
+	owners := newRows(partitions, min(r.width, 1))
+	for p := range owners.nodes {
+		owners.nodes[p] = r.row(p)[0]
+	}
+	return owners
+}
 
 // An assigner holds a partition table under construction. Its nodes are numbered in
 // the order that [newPartitionTable] returns.
@@ -46,22 +88,23 @@ func assign(nodes []placedNode, zoneOf func(int) string, partitions, replicas in
 	a := newAssigner(nodes, zoneOf, partitions, replicas, was)
 	held := a.solve()
 
-	// Choosing the owners is the same problem again, with one replica that must be
-	// among those just placed.
-	ownedBy := newRows(partitions, min(was.width, 1))
-	for p := range ownedBy.nodes {
-		ownedBy.nodes[p] = was.row(p)[0]
-	}
-	b := newAssigner(nodes, noZone, partitions, 1, ownedBy)
-	b.among = held
-	for p, owner := range b.solve().nodes {
+	// Each row starts with its owner, and the other nodes follow in order of score.
+	for p, owner := range assignOwners(nodes, partitions, held, was.owners(partitions)) {
 		row := held.row(p)
-		row[slices.Index(row, owner)], row[0] = row[0], owner
+		moveToFront(row, owner)
 		slices.SortFunc(row[1:], func(x, y int32) int {
 			return cmp.Or(cmp.Compare(a.score(p, x), a.score(p, y)), cmp.Compare(x, y))
 		})
 	}
 	return held
+}
+
+// assignOwners returns the owner of each partition, which is one of its nodes in among. That is
+// an assignment with one replica, which changes as few of the previous owners as it can.
+func assignOwners(nodes []placedNode, partitions int, among, previous rows) []int32 {
+	a := newAssigner(nodes, noZone, partitions, 1, previous)
+	a.among = among
+	return a.solve().nodes
 }
 
 func noZone(int) string { return "" }
@@ -83,6 +126,23 @@ func newAssigner(nodes []placedNode, zoneOf func(int) string, partitions, replic
 // balances the loads. The greedy passes leave little to the exact search, whose choices
 // would differ widely between two similar sets of nodes.
 func (a *assigner) solve() rows {
+	a.keepPrevious()
+
+	// Fill the vacancies from the nodes below their quotas, and then the rest from any node.
+	vacant := func(p int) bool { return a.now.row(p)[a.now.width-1] == noNode }
+	a.greedy(greedyPass{pending: vacant, place: a.vacancy, belowQuota: true})
+	a.greedy(greedyPass{pending: vacant, place: a.vacancy})
+
+	// That may have overloaded some nodes, so pass their new replicas on.
+	hasSurplus := func(p int) bool { return a.surplus(p, noNode) >= 0 }
+	a.greedy(greedyPass{pending: hasSurplus, place: a.surplus, belowQuota: true})
+
+	a.balance()
+	return a.now
+}
+
+// keepPrevious puts each previous holder back into its row, as far as the zone rule allows.
+func (a *assigner) keepPrevious() {
 	for p := range a.partitions {
 		for _, node := range a.was.row(p) {
 			if node == noNode || !a.allowed(p, node) {
@@ -93,43 +153,57 @@ func (a *assigner) solve() rows {
 			}
 		}
 	}
-	vacant := func(p int) bool { return a.now.row(p)[a.now.width-1] == noNode }
-	a.greedy(vacant, true, a.vacancy)
-	a.greedy(vacant, false, a.vacancy)
-	a.greedy(func(p int) bool { return a.surplus(p, noNode) >= 0 }, true, a.surplus)
-	a.balance()
-	return a.now
 }
 
-// greedy takes the pairs of a partition and a node in ascending order of score, and puts
-// the node in the place that place returns, unless that is -1. It considers only the
-// partitions that are pending and, if limited is set, only the nodes below their quota.
-func (a *assigner) greedy(pending func(p int) bool, limited bool, place func(p int, node int32) int) {
-	var heap []uint64 // score<<slotBits | partition
+// A greedyPass describes one run of [assigner.greedy].
+type greedyPass struct {
+	pending    func(p int) bool            // reports whether p needs another node
+	place      func(p int, node int32) int // returns the place that node would take in p, or -1
+	belowQuota bool                        // only the nodes below their quotas are eligible
+}
+
+// eligiblePlace returns the place that a node would take in p, or -1 if the pass excludes it.
+func (a *assigner) eligiblePlace(pass *greedyPass, p int, node int32) int {
+	if pass.belowQuota && !a.open(node) {
+		return -1
+	}
+	return pass.place(p, node)
+}
+
+// greedy takes the pairs of a pending partition and an eligible node in ascending order of score,
+// and puts each node in its place.
+func (a *assigner) greedy(pass greedyPass) {
+	// Each pending partition chooses its best node, and waits in a min-heap. An entry has the
+	// score of that node in its high bits, and the partition in the low ones.
+	var heap []uint64
 	choices := make([]int32, a.partitions)
 	choose := func(p int) (entry uint64, ok bool) {
-		if !pending(p) {
+		if !pass.pending(p) {
 			return 0, false
 		}
-		choices[p], entry = a.lowestScoring(p, limited, place)
-		return entry<<slotBits | uint64(p), choices[p] != noNode
+		node, score := a.lowestScoring(&pass, p)
+		choices[p] = node
+		return score<<slotBits | uint64(p), node != noNode
 	}
 	for p := range a.partitions {
 		if entry, ok := choose(p); ok {
 			heap = append(heap, entry)
 		}
 	}
-	slices.Sort(heap)
+	slices.Sort(heap) // a sorted list is a heap
+
 	for len(heap) > 0 {
+		// The chosen node may have reached its quota while the partition waited.
 		p := int(heap[0] & slotMask)
-		if node := choices[p]; !limited || a.open(node) {
-			if at := place(p, node); at >= 0 {
-				a.put(p, at, node)
-			}
+		if at := a.eligiblePlace(&pass, p, choices[p]); at >= 0 {
+			a.put(p, at, choices[p])
 		}
+
+		// The partition chooses again, or leaves the heap, whose last entry then replaces it.
 		entry, ok := choose(p)
 		if !ok {
-			entry, heap = heap[len(heap)-1], heap[:len(heap)-1]
+			entry = heap[len(heap)-1]
+			heap = heap[:len(heap)-1]
 		}
 		if len(heap) > 0 {
 			replaceLeast(heap, entry)
@@ -137,16 +211,15 @@ func (a *assigner) greedy(pending func(p int) bool, limited bool, place func(p i
 	}
 }
 
-// lowestScoring returns the eligible node with the lowest [assigner.score] for p, and that score. A node
-// is eligible if place returns an index for it and, if limited is set, it is below its quota. The
+// lowestScoring returns the eligible node with the lowest [assigner.score] for p, and that score. The
 // result is noNode if there is none.
-func (a *assigner) lowestScoring(p int, limited bool, place func(p int, node int32) int) (best int32, least uint64) {
+func (a *assigner) lowestScoring(pass *greedyPass, p int) (best int32, least uint64) {
 	best, least = noNode, 1<<PositionBits
 	key, seeds := partitionKey(p), a.seeds
 	if a.unweighted && a.among.width == 0 {
 		// Most partitions get their first choice, which has a faster scan.
 		first := leastDraw(seeds, key)
-		if node := int32(first & slotMask); (!limited || a.open(node)) && place(p, node) >= 0 {
+		if node := int32(first & slotMask); a.eligiblePlace(pass, p, node) >= 0 {
 			return node, first >> slotBits
 		}
 	}
@@ -155,7 +228,7 @@ func (a *assigner) lowestScoring(p int, limited bool, place func(p int, node int
 	weights := a.weights[:len(seeds)]
 	for _, node := range a.candidates(p) {
 		draw := mixFinish(key^seeds[node]) >> slotBits
-		if draw < least*weights[node] && (!limited || a.open(node)) && place(p, node) >= 0 {
+		if draw < least*weights[node] && a.eligiblePlace(pass, p, node) >= 0 {
 			best, least = node, draw/weights[node]
 		}
 	}
@@ -191,24 +264,13 @@ func (a *assigner) open(node int32) bool {
 func (a *assigner) vacancy(p int, node int32) int {
 	row := a.now.row(p)
 	at := slices.Index(row, noNode)
-	if at <= 0 {
-		return at
-	}
-	row = row[:at]
-	inZone := a.inZone(row, node)
-	if inZone > a.rule.level || slices.Contains(row, node) {
+	if at < 0 {
 		return -1
 	}
-	if inZone == a.rule.level {
-		remainder := a.rule.remainder
-		for i, other := range row {
-			if a.inZone(row[:i], other) == a.rule.level {
-				remainder--
-			}
-		}
-		if remainder == 0 {
-			return -1
-		}
+
+	holders := row[:at]
+	if slices.Contains(holders, node) || !a.rule.admits(holders, a.zones, a.zones[node]) {
+		return -1
 	}
 	return at
 }
@@ -235,13 +297,8 @@ func (a *assigner) canReplace(row []int32, from, to int32) bool {
 }
 
 // inZone counts the nodes of row that are in the zone of node.
-func (a *assigner) inZone(row []int32, node int32) (n int) {
-	for _, other := range row {
-		if a.zones[other] == a.zones[node] {
-			n++
-		}
-	}
-	return n
+func (a *assigner) inZone(row []int32, node int32) int {
+	return countInZone(row, a.zones, a.zones[node])
 }
 
 // cost returns 1 if a replica of p on node is new, and 0 if it was there before.

@@ -97,8 +97,7 @@ func reassign(nodes []placedNode, zoneOf func(int) string, partitions, replicas 
 	a.spread()
 	for p, owner := range a.promote(nodes) {
 		row := a.now.row(p)
-		at := slices.Index(row, owner)
-		row[0], row[at] = row[at], row[0]
+		moveToFront(row, owner)
 		slices.SortFunc(row[1:], func(x, y int32) int {
 			return cmp.Or(cmp.Compare(a.cost(p, x), a.cost(p, y)), cmp.Compare(a.score(p, x), a.score(p, y)), cmp.Compare(x, y))
 		})
@@ -106,8 +105,7 @@ func reassign(nodes []placedNode, zoneOf func(int) string, partitions, replicas 
 	return a.now
 }
 
-// promote returns the owner of each partition. It solves an assignment with one replica,
-// which must be on one of the partition's [assigner.eligibleOwners].
+// promote returns the owner of each partition, which is one of its [assigner.eligibleOwners].
 func (a *assigner) promote(nodes []placedNode) []int32 {
 	among := a.eligibleOwners()
 	eligible := make([]bool, len(nodes))
@@ -118,33 +116,33 @@ func (a *assigner) promote(nodes []placedNode) []int32 {
 	// A node that is waiting for all its data gets no share. It could not fill that share,
 	// and the quotas of the other nodes would be too low to keep them even.
 	var sharing []placedNode
-	var outer []int32 // by index into sharing: the node's number in a
-	inner := slices.Repeat([]int32{noNode}, len(nodes))
+	var fromSharing []int32                                 // by index into sharing: the index into nodes
+	toSharing := slices.Repeat([]int32{noNode}, len(nodes)) // the inverse; noNode for a waiting node
 	for node, n := range nodes {
 		waiting := a.loads[node] > 0 && !eligible[node]
 		if !waiting {
-			inner[node] = int32(len(sharing))
+			toSharing[node] = int32(len(sharing))
 			sharing = append(sharing, n)
-			outer = append(outer, int32(node))
-		}
-	}
-	for i, node := range among.nodes {
-		among.nodes[i] = inner[node]
-	}
-	ownedBy := newRows(a.partitions, min(a.was.width, 1))
-	for p := range ownedBy.nodes {
-		if owner := a.was.row(p)[0]; owner != noNode {
-			ownedBy.nodes[p] = inner[owner]
+			fromSharing = append(fromSharing, int32(node))
 		}
 	}
 
-	b := newAssigner(sharing, noZone, a.partitions, 1, ownedBy)
-	b.among = among
-	owners := b.solve().nodes
-	for p, owner := range owners {
-		owners[p] = outer[owner]
-	}
+	// Solve the problem for the sharing nodes alone, and translate the result back.
+	previous := a.was.owners(a.partitions)
+	renumber(previous.nodes, toSharing)
+	renumber(among.nodes, toSharing)
+	owners := assignOwners(sharing, a.partitions, among, previous)
+	renumber(owners, fromSharing)
 	return owners
+}
+
+// renumber replaces each node of a list with numbers[node], and leaves the vacancies.
+func renumber(list, numbers []int32) {
+	for i, node := range list {
+		if node != noNode {
+			list[i] = numbers[node]
+		}
+	}
 }
 
 // eligibleOwners returns the surviving replicas of each partition, or all its replicas if

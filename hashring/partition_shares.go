@@ -37,6 +37,34 @@ func (r *zoneRule) take(held int) bool {
 // wants is like take, but does not use up any of the remainder.
 func (r zoneRule) wants(held int) bool { return r.take(held) }
 
+// admits reports whether an incomplete row may have one more node of a zone. The list zones has the
+// zone of each node.
+func (r zoneRule) admits(row, zones []int32, zone int32) bool {
+	if held := countInZone(row, zones, zone); held != r.level {
+		return held < r.level
+	}
+
+	// The node would take its zone above the level, which uses up one of the remainder. So has
+	// each node of the row that found its zone at the level.
+	used := 0
+	for i, node := range row {
+		if countInZone(row[:i], zones, zones[node]) == r.level {
+			used++
+		}
+	}
+	return used < r.remainder
+}
+
+// countInZone counts the nodes of row that are in a zone. The list zones has the zone of each node.
+func countInZone(row, zones []int32, zone int32) (n int) {
+	for _, node := range row {
+		if zones[node] == zone {
+			n++
+		}
+	}
+	return n
+}
+
 // A quota is a node's share of the replicas in a partition table, rounded down and up.
 type quota struct {
 	lo, hi int32
@@ -123,19 +151,27 @@ type division struct {
 // divide divides the replicas of one partition among the nodes of group, which are in
 // descending order of weight. No node gets more than one replica.
 func divide(nodes []placedNode, group []int32, replicas int) division {
-	weight, left := int64(0), int64(replicas)
-	for _, node := range group {
-		weight += int64(nodes[node].weight)
+	weightAt := func(i int) int64 { return int64(nodes[group[i]].weight) }
+	weight := int64(0)
+	for i := range group {
+		weight += weightAt(i)
 	}
-	full := 0
-	for ; full < len(group) && int64(nodes[group[full]].weight)*left >= weight; full++ {
-		weight, left = weight-int64(nodes[group[full]].weight), left-1
+
+	// A node whose share would reach one replica is full. It gets exactly one, and the lighter
+	// nodes divide the replicas that are left by their own total weight.
+	full, left := 0, int64(replicas)
+	for full < len(group) && weightAt(full)*left >= weight {
+		weight -= weightAt(full)
+		left--
+		full++
 	}
+
 	d := division{parts: make([]int64, len(group)), whole: max(weight, 1)}
-	for i, node := range group {
-		d.parts[i] = d.whole
-		if i >= full {
-			d.parts[i] = int64(nodes[node].weight) * left
+	for i := range group {
+		if i < full {
+			d.parts[i] = d.whole
+		} else {
+			d.parts[i] = weightAt(i) * left
 		}
 	}
 	return d
@@ -147,27 +183,33 @@ type zonePin struct {
 	replicas int
 }
 
-// violations returns the zones to which d gives too many replicas, or those to which it
-// gives too few, whichever are further off in total.
+// violations returns the zones to which d gives more replicas than the zone rule allows, or those
+// to which it gives fewer than it requires, whichever are further off in total. Each pin has the
+// limit that its zone violates.
 func (s *shares) violations(sizes, group []int32, d division) []zonePin {
-	totals, present := make([]int64, len(sizes)), make([]bool, len(sizes))
+	// All amounts are in units of 1/d.whole of a replica.
+	totals := make([]int64, len(sizes))
+	inGroup := make([]bool, len(sizes))
 	for i, node := range group {
 		totals[s.zones[node]] += d.parts[i]
-		present[s.zones[node]] = true
+		inGroup[s.zones[node]] = true
 	}
+
 	var over, under []zonePin
-	excess := int64(0)
+	var surplus, deficit int64
 	for zone, total := range totals {
 		least, most := min(int(sizes[zone]), s.rule.level), s.rule.level+1
 		switch {
-		case !present[zone]:
+		case !inGroup[zone]: // an earlier round has pinned it
 		case total > int64(most)*d.whole:
-			over, excess = append(over, zonePin{int32(zone), most}), excess+total-int64(most)*d.whole
+			over = append(over, zonePin{int32(zone), most})
+			surplus += total - int64(most)*d.whole
 		case total < int64(least)*d.whole:
-			under, excess = append(under, zonePin{int32(zone), least}), excess+total-int64(least)*d.whole
+			under = append(under, zonePin{int32(zone), least})
+			deficit += int64(least)*d.whole - total
 		}
 	}
-	if excess > 0 {
+	if surplus > deficit {
 		return over
 	}
 	return under

@@ -212,9 +212,10 @@ func (s *spreader) carry(from, to int32, depth int) bool {
 	return s.carryFromNode(r, from, to, depth)
 }
 
-// carryFromNode tries the shortest chains first. It makes two rounds over the node's
-// offers, and r.next counts through both.
+// carryFromNode continues a chain at a node that has a replica too many. It tries the shortest
+// chains first. It makes two rounds over the node's offers, and r.next counts through both.
 func (s *spreader) carryFromNode(r *route, from, to int32, depth int) bool {
+	// First round: pass a replica directly to the destination.
 	offers := s.offers[from]
 	for ; r.next < len(offers) && s.steps > 0; r.next++ {
 		direct := transfer{int(offers[r.next]), from, to}
@@ -222,10 +223,15 @@ func (s *spreader) carryFromNode(r *route, from, to int32, depth int) bool {
 			return true
 		}
 	}
-	mayKeep := s.loads[from] <= s.quotas[from].hi && s.potentials[from] == s.potentials[s.slack]
-	if mayKeep && s.carry(s.slack, to, depth-1) {
+
+	// Keep the replica, if the node's quota allows it. Another node must then give one up.
+	withinQuota := s.loads[from] <= s.quotas[from].hi
+	preservesCost := s.potentials[from] == s.potentials[s.slack]
+	if withinQuota && preservesCost && s.carry(s.slack, to, depth-1) {
 		return true
 	}
+
+	// Second round: pass a replica to any node, and continue the chain there.
 	if depth == 1 {
 		return false
 	}

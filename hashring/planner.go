@@ -5,6 +5,34 @@ import (
 	"slices"
 )
 
+// How a step is computed
+//
+//	Planner, Assignments
+//	  | newSurvey    checks the input, and numbers the nodes     (planner_survey.go, planner_fleet.go)
+//	  | loadPlan     reuses the stored targets if they still fit (planner_target.go)
+//	  | makePlan     otherwise computes new ones                 (planner_scheme.go explains how)
+//	  | step         cancels, promotes, drops and creates        (planner_step.go, planner_owner.go)
+//	  v startCopies  starts the most urgent copies               (planner_copies.go)
+//	Step
+//
+// For example, a partition with two replicas moves from node a to node c:
+//
+//	holders   copies   target   actions of the step
+//	a b       -        b c      copy to c
+//	a b       c        b c      none, until Complete makes c a holder
+//	a b c     -        b c      promote b, drop a
+//
+// Terms, in addition to those of partition_assign.go:
+//
+//   - shard: a partition of any table. The variable p is its index among all shards.
+//   - holder: a live node with a complete replica. The first is the owner.
+//   - target: the nodes that should hold a shard in the end, owner first. The plan is all targets.
+//   - live: not dead. An active node is live and not draining; a present one is live and not away.
+//   - need: a replica of the target whose copy has yet to start.
+//   - obstacle: the reason why a node cannot receive a shard now.
+//   - substitute: a node that receives a replica in place of one with an obstacle.
+//   - attainable row: the target, with substitutes or vacancies for the nodes with obstacles.
+
 // A Planner moves partitions that hold data. Given where the data is, in one [Assignment]
 // for each table, and the wanted nodes, [Planner.Next] returns the next safe step. A
 // controller repeats these calls whenever a copy finishes or a node changes:

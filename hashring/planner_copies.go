@@ -2,6 +2,7 @@ package hashring
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 )
 
@@ -22,17 +23,23 @@ type need struct {
 // listNeeds lists the copies that a shard lacks.
 func (s *stepper) listNeeds(p int) {
 	sh := &s.shards[p]
-	replicas := s.replicas(sh)
 	if len(s.needs)+len(sh.target) > cap(s.needs) {
-		s.needs = slices.Grow(s.needs, len(s.shards)) // fewer copies than append would make
+		s.needs = slices.Grow(s.needs, len(s.shards)) // in fewer steps than append would take
 	}
+
+	replicas := s.replicas(sh)
 	for _, node := range sh.target {
-		if s.lacks(sh, node) {
-			open := s.obstacle(sh, node) == ""
-			s.needs = append(s.needs, need{int32(p), node, s.urgency(p, replicas), open && s.capacities[node] == unlimited})
-			if open {
-				replicas++
-			}
+		if !s.lacks(sh, node) {
+			continue
+		}
+		// Of all obstacles, only a full node can arise later in the step, as other copies start.
+		unblocked := s.obstacle(sh, node) == ""
+		certain := unblocked && s.capacities[node] == unlimited
+		s.needs = append(s.needs, need{shard: int32(p), node: node, urgency: s.urgency(p, replicas), certain: certain})
+
+		// A copy that can start makes the shard's next one less urgent.
+		if unblocked {
+			replicas++
 		}
 	}
 }
@@ -46,59 +53,79 @@ func (s *stepper) lacks(sh *shard, node int32) bool {
 	return !slices.Contains(sh.holders, node) && !slices.ContainsFunc(s.next(sh).Copies, toNode)
 }
 
-// urgency ranks a copy for a shard that has the given number of replicas without it,
-// complete or not. Repairs come first, the fewest replicas first. Then come partitions
-// that already take extra space, then drains, and then the other moves. Within each class,
-// partitions with failed copies come last. Ties are shuffled, but keep the copies of a
-// partition together.
+// urgency ranks a copy for a shard; lower is more urgent. The argument replicas counts the shard's
+// replicas, complete or not, and its needs that precede this one.
 func (s *stepper) urgency(p, replicas int) uint32 {
 	sh := &s.shards[p]
 	wanted := s.tables[sh.table].Replicas
-	rank := MaxReplicas + 2
+	var class int
 	switch {
 	case replicas < wanted:
-		rank = replicas
+		class = replicas // a repair: the fewest replicas first
 	case s.replicas(sh) > wanted:
-		rank = MaxReplicas
+		class = MaxReplicas // a move that has begun, and already takes extra space
 	case slices.ContainsFunc(sh.holders, s.draining):
-		rank = MaxReplicas + 1
+		class = MaxReplicas + 1 // a drain
+	default:
+		class = MaxReplicas + 2 // any other move
 	}
+
+	// Within a class, the shards with failed copies come last. Ties are shuffled by 24 bits
+	// that depend only on the shard, which keeps its copies together.
 	failed := min(len(s.next(sh).Failures), 1)
-	return uint32(2*rank+failed)<<24 | uint32(partitionKey(p)>>40)
+	shuffle := partitionKey(p) >> 40
+	return uint32(class)<<25 | uint32(failed)<<24 | uint32(shuffle)
 }
 
 // startCopies starts the most urgent copies that the limits allow, and reports the obstacles.
 func (s *stepper) startCopies() {
-	// Plain numbers sort several times faster than the needs themselves.
-	order := make([]uint64, len(s.needs))
-	for i, n := range s.needs {
-		order[i] = uint64(n.urgency)<<32 | uint64(i)
-	}
-	slices.Sort(order)
 	var waiting []need // for space that other moves will free
-	for _, key := range order {
-		n := s.needs[uint32(key)]
+	for n := range s.needsByUrgency() {
 		sh := &s.shards[n.shard]
 		var obstacle ObstacleKind
 		if !n.certain { // most needs only wait for the limits, and reading their shards misses the cache
 			obstacle = s.obstacle(sh, n.node)
 		}
+
 		switch {
 		case obstacle == "":
 			s.startCopy(sh, n.node)
-		case s.replicas(sh) < len(sh.target): // a repair waits for nothing
+		case s.replicas(sh) < len(sh.target):
+			// The shard is a replica short, and a repair waits for nothing.
 			s.divert(sh, n.node)
 		case obstacle == ObstacleAway:
+			// A move waits for the node to return.
 			s.report(sh, n.node)
 		case obstacle == ObstacleFull && s.usage[n.node].planned <= s.capacities[n.node]:
+			// The replica will fit once the plan has moved others off the node.
 			waiting = append(waiting, n)
 		default:
+			// The node stays full, or its copies keep failing.
 			s.divert(sh, n.node)
 		}
 	}
-	if s.inFlight == 0 { // those other moves are stuck as well
+
+	// Without a copy in flight, no move will free the space.
+	if s.inFlight == 0 {
 		for _, n := range waiting {
 			s.divert(&s.shards[n.shard], n.node)
+		}
+	}
+}
+
+// needsByUrgency yields the needs, the most urgent first, and otherwise in their order.
+func (s *stepper) needsByUrgency() iter.Seq[need] {
+	return func(yield func(need) bool) {
+		// A key has the urgency above the index. Numbers sort several times faster than needs.
+		keys := make([]uint64, len(s.needs))
+		for i, n := range s.needs {
+			keys[i] = uint64(n.urgency)<<32 | uint64(i)
+		}
+		slices.Sort(keys)
+		for _, key := range keys {
+			if !yield(s.needs[uint32(key)]) {
+				return
+			}
 		}
 	}
 }

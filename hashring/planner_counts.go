@@ -97,6 +97,7 @@ func (r *flowRound) measure(sources []int32) {
 	}
 }
 
+// reach lowers the distance of a node, and queues it so that its edges are followed.
 func (r *flowRound) reach(node int32, distance int64) {
 	r.distance[node] = distance
 	if !r.queued[node] {
@@ -113,12 +114,16 @@ func (r *flowRound) departure(p int, from int32) int64 {
 
 func (p price) length() int64 { return int64(p) * priceUnit }
 
-// relax follows the edges along which from can pass on its replica of p.
+// relax lowers the distance of each node that is reached sooner by taking over the replica of p on
+// from. There are three kinds of such nodes, by price: the bidders, the other nodes in zones that
+// have a source, and all the rest. The nodes of a zone share the last two prices.
 func (r *flowRound) relax(p int, from int32) {
 	d := &r.demands[p]
-	base := r.departure(p, from)
+	departure := r.departure(p, from)
+
+	// The bidders.
 	for _, b := range d.bids {
-		distance := base + b.price.length()
+		distance := departure + b.price.length()
 		if distance < r.distance[b.node] && r.canTransfer(p, from, b.node) {
 			r.reach(b.node, distance)
 		}
@@ -126,23 +131,29 @@ func (r *flowRound) relax(p int, from int32) {
 	if d.closed {
 		return
 	}
+
+	// A new copy from within the zone.
 	for _, zone := range d.sources {
-		r.relaxZone(p, from, zone, base+priceLocal.length())
+		r.relaxZone(p, from, zone, departure+priceLocal.length())
 	}
-	remote := base + priceRemote.length()
-	if remote >= r.farthestAll {
-		return
-	}
-	if !r.canLeave(p, from) {
+
+	// A new copy from another zone. This also visits the nodes above, but cannot improve on them.
+	remote := departure + priceRemote.length()
+	switch {
+	case remote >= r.farthestAll:
+		// Every node is already that near.
+	case r.canLeave(p, from):
+		for zone := range r.members {
+			r.relaxZone(p, from, int32(zone), remote)
+		}
+		r.farthestAll = slices.Max(r.farthest)
+	default:
 		r.relaxZone(p, from, r.zones[from], remote)
-		return
 	}
-	for zone := range r.members {
-		r.relaxZone(p, from, int32(zone), remote)
-	}
-	r.farthestAll = slices.Max(r.farthest)
 }
 
+// relaxZone lowers the distances in a zone to the given one, for the nodes that can take over the
+// replica of p on from. It also recomputes the zone's bound, by which most calls return at once.
 func (r *flowRound) relaxZone(p int, from, zone int32, distance int64) {
 	if distance >= r.farthest[zone] || !r.canEnter(p, from, zone) {
 		return
@@ -193,8 +204,11 @@ func (r *flowRound) push(from int32) bool {
 	return false
 }
 
-// offer is like push, for the replica of p.
+// offer is like push, for the replica of p. It tries the three kinds of receiver that
+// [flowRound.relax] has measured, cheapest first. A receiver is on a shortest path only if its
+// distance is the departure plus its price, which identifies its tier.
 func (r *flowRound) offer(p int, from int32) bool {
+	// The bidders.
 	d := &r.demands[p]
 	for _, b := range d.bids {
 		if r.follow(p, from, b.node) {
@@ -204,13 +218,18 @@ func (r *flowRound) offer(p int, from int32) bool {
 	if d.closed {
 		return false
 	}
-	base := r.departure(p, from)
+
+	// A new copy from within the zone.
+	departure := r.departure(p, from)
 	for _, zone := range d.sources {
-		if r.canEnter(p, from, zone) && r.offerTo(p, from, tier{zone, base + priceLocal.length()}) {
+		local := tier{zone, departure + priceLocal.length()}
+		if r.canEnter(p, from, zone) && r.offerTo(p, from, local) {
 			return true
 		}
 	}
-	remote := tier{r.zones[from], base + priceRemote.length()}
+
+	// A new copy from another zone.
+	remote := tier{r.zones[from], departure + priceRemote.length()}
 	if r.canLeave(p, from) {
 		remote.zone = anyZone
 	}

@@ -23,8 +23,8 @@ type fleet struct {
 	capacities []int64          // by node
 
 	// These blocks save an allocation for each row.
-	spareNodes []int32
-	spareIDs   []string
+	spareNodes rowBlock[int32]
+	spareIDs   rowBlock[string]
 }
 
 func newFleet(p Planner) (*fleet, error) {
@@ -117,7 +117,7 @@ func (f *fleet) number(id string) int32 {
 
 // live returns the numbers of the live nodes among ids.
 func (f *fleet) live(ids []string) []int32 {
-	nodes := carve(&f.spareNodes, len(ids))[:0]
+	nodes := f.spareNodes.carve(len(ids))[:0]
 	for _, id := range ids {
 		if node := f.number(id); node != noNode {
 			nodes = append(nodes, node)
@@ -127,21 +127,24 @@ func (f *fleet) live(ids []string) []int32 {
 }
 
 func (f *fleet) ids(nodes []int32) []string {
-	ids := carve(&f.spareIDs, len(nodes))
+	ids := f.spareIDs.carve(len(nodes))
 	for i, node := range nodes {
 		ids[i] = f.nodes[node].id
 	}
 	return ids
 }
 
-// carve cuts n elements from a block, which it replaces if that is too short. Appending to the
+// A rowBlock is spare memory for short rows.
+type rowBlock[T any] []T
+
+// carve cuts n elements from the block, which it replaces if that is too short. Appending to the
 // result does not affect the block.
-func carve[T any](block *[]T, n int) []T {
-	if len(*block) < n {
-		*block = make([]T, max(n, 500))
+func (b *rowBlock[T]) carve(n int) []T {
+	if len(*b) < n {
+		*b = make([]T, max(n, 500))
 	}
-	row := (*block)[:n:n]
-	*block = (*block)[n:]
+	row := (*b)[:n:n]
+	*b = (*b)[n:]
 	return row
 }
 
@@ -153,14 +156,7 @@ func (f *fleet) away(node int32) bool { return f.absent[node] }
 func (f *fleet) present(node int32) bool { return node != noNode && !f.absent[node] }
 
 // inZone counts the nodes of row that are in a zone.
-func (f *fleet) inZone(row []int32, zone int32) (n int) {
-	for _, node := range row {
-		if f.zones[node] == zone {
-			n++
-		}
-	}
-	return n
-}
+func (f *fleet) inZone(row []int32, zone int32) int { return countInZone(row, f.zones, zone) }
 
 // A rowShape constrains the nodes that hold one partition.
 type rowShape struct {
@@ -183,19 +179,5 @@ func (f *fleet) shape(replicas int) rowShape {
 
 // extends reports whether an active node may be added to a row.
 func (f *fleet) extends(row []int32, shape rowShape, node int32) bool {
-	return len(row) < shape.width && !slices.Contains(row, node) && f.admitsZone(row, shape.rule, f.zones[node])
-}
-
-// admitsZone reports whether an incomplete row may have one more node of a zone.
-func (f *fleet) admitsZone(row []int32, rule zoneRule, zone int32) bool {
-	if n := f.inZone(row, zone); n != rule.level {
-		return n < rule.level
-	}
-	remainder := rule.remainder
-	for i, node := range row {
-		if f.inZone(row[:i], f.zones[node]) == rule.level {
-			remainder--
-		}
-	}
-	return remainder > 0
+	return len(row) < shape.width && !slices.Contains(row, node) && shape.rule.admits(row, f.zones, f.zones[node])
 }

@@ -13,19 +13,26 @@ import (
 // revision does not undo it.
 func (s *stepper) chooseOwner(sh *shard, holders []int32) int32 {
 	candidates := without(holders, s.away)
-	first := candidates[0]
-	stays := len(sh.holders) > 0 && s.nodes[first].id == sh.state.Holders[0]
+
+	// The holders keep their order, so the previous owner is the first candidate if it is one.
+	previous := int32(noNode)
+	if len(sh.holders) > 0 && s.nodes[candidates[0]].id == sh.state.Holders[0] {
+		previous = candidates[0]
+	}
+
 	if len(sh.target) > 0 && slices.Contains(candidates, sh.target[0]) {
 		planned := sh.target[0]
-		if stays && planned != first && s.canPostpone(first, planned) {
+		if previous != noNode && previous != planned && s.canPostpone(previous, planned) {
 			s.postponed = append(s.postponed, sh)
-			return first
+			return previous
 		}
 		return planned
 	}
-	if stays {
-		return first
+	if previous != noNode {
+		return previous
 	}
+
+	// Avoid a node that will drop its replica, which would take another change of owner.
 	leaving := func(node int32) bool { return !slices.Contains(sh.target, node) }
 	return slices.MinFunc(candidates, func(a, b int32) int {
 		return cmp.Or(falseFirst(leaving(a), leaving(b)), cmp.Compare(s.usage[a].owned, s.usage[b].owned))

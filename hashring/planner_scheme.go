@@ -107,9 +107,13 @@ const anyZone = -1
 // admits any. The candidates are the active nodes of zone.
 func (s *scheme) addAny(p int, candidates []int32, zone int32) bool {
 	full := len(s.rows[p]) == s.demands[p].width
-	if full || len(candidates) == 0 || zone != anyZone && !s.admitsZone(s.rows[p], s.demands[p].rule, zone) {
+	if full || len(candidates) == 0 {
 		return false
 	}
+	if zone != anyZone && !s.demands[p].rule.admits(s.rows[p], s.zones, zone) {
+		return false
+	}
+
 	first := s.draw(p, candidates)
 	if first == noNode {
 		return false

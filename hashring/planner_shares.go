@@ -21,52 +21,68 @@ type portion struct {
 	shares []*big.Rat // by active node; the numbers are immutable
 }
 
-// divideLoad returns the share of each active node, which is the sum of its shares of the
-// demands of each width. unit is the capacity that a demand of size 1 takes, and may be 0.
+// divideLoad returns the quota of each active node, for all demands together. unit is the
+// capacity that a demand of size 1 takes; if it is 0, capacities are ignored.
 func (f *fleet) divideLoad(demands []demand, unit int64) []loadQuota {
-	var totals [MaxReplicas + 1]int64
+	var totals [MaxReplicas + 1]int64 // by width
 	var largest int64
 	for _, d := range demands {
 		totals[d.width] += d.size
 		largest = max(largest, d.size)
 	}
-	var portions []*portion
+
+	// The zone rule depends on the width, so the load of each width is divided on its own.
+	var all portions
 	for width, total := range totals {
 		if width > 0 && total > 0 {
-			portions = append(portions, f.newPortion(width, total))
+			all = append(all, f.newPortion(width, total))
 		}
 	}
-	share := func(node int) *big.Rat {
-		sum := new(big.Rat)
-		for _, p := range portions {
-			sum.Add(sum, p.shares[node])
+
+	capacities := slices.Repeat([]int64{unlimited}, f.active) // in units
+	for node := range capacities {
+		if unit > 0 && f.capacities[node] != unlimited {
+			capacities[node] = f.capacities[node] / unit
 		}
-		return sum
 	}
-	capacity := func(node int) int64 {
-		if unit == 0 || f.capacities[node] == unlimited {
-			return unlimited
-		}
-		return f.capacities[node] / unit
-	}
-	// A load can end almost one partition above its share. Space for that comes second, so that
-	// no node gets it while another exceeds its capacity.
-	for _, headroom := range slices.Compact([]int64{0, largest - 1}) {
-		for _, p := range portions {
-			free := make([]*big.Rat, f.active)
-			for node := range free {
-				usable := capacity(node) - min(headroom, capacity(node)/10)
-				free[node] = ratSub(ratOf(usable), share(node))
-			}
-			p.fit(free)
-		}
+
+	// A load can end almost one partition above its share. Headroom for that comes second, so
+	// that no node gets it while another exceeds its capacity.
+	all.fit(capacities, 0)
+	if headroom := largest - 1; headroom > 0 {
+		all.fit(capacities, headroom)
 	}
 
 	quotas := make([]loadQuota, f.active)
 	for node := range quotas {
-		quotas[node] = newLoadQuota(share(node), capacity(node))
+		quotas[node] = newLoadQuota(all.share(node), capacities[node])
 	}
 	return quotas
+}
+
+// portions holds the portion of each width.
+type portions []*portion
+
+// share returns the sum of a node's shares.
+func (ps portions) share(node int) *big.Rat {
+	sum := new(big.Rat)
+	for _, p := range ps {
+		sum.Add(sum, p.shares[node])
+	}
+	return sum
+}
+
+// fit shifts load, one portion after another, so that each node's share leaves the headroom
+// below its capacity. The headroom is limited to a tenth of the capacity.
+func (ps portions) fit(capacities []int64, headroom int64) {
+	for _, p := range ps {
+		free := make([]*big.Rat, len(capacities))
+		for node, capacity := range capacities {
+			usable := capacity - min(headroom, capacity/10)
+			free[node] = ratSub(ratOf(usable), ps.share(node))
+		}
+		p.fit(free)
+	}
 }
 
 func newLoadQuota(share *big.Rat, capacity int64) loadQuota {
@@ -95,6 +111,8 @@ func (f *fleet) newPortion(width int, total int64) *portion {
 // fit shifts load from the nodes whose free capacity is negative to the others. Load that fits
 // nowhere within the zone rule stays, and the steps report it.
 func (p *portion) fit(free []*big.Rat) {
+	// Cut each share down to its ceiling, and collect the surplus. A node can take its free
+	// capacity in addition to its share, but no more than one replica of each demand.
 	original := slices.Clone(p.shares)
 	ceilings := make([]*big.Rat, p.active)
 	surplus := new(big.Rat)
@@ -106,55 +124,84 @@ func (p *portion) fit(free []*big.Rat) {
 		p.shares[node] = ratMin(share, ceilings[node])
 		surplus = ratAdd(surplus, ratSub(share, p.shares[node]))
 	}
+
+	// Load goes to the nodes below their ceilings. The part that they cannot take returns to
+	// the nodes that were cut, up to their original shares.
 	place := func(zones [][]int32, amount *big.Rat) {
 		rest := p.pour(zones, amount, ceilings)
 		p.pour(zones, rest, original)
 	}
+
 	// Each zone first gets back the load that the zone rule requires of it.
-	for zone, members := range p.members {
-		least := int64(min(len(members), p.rule.level)) * p.total
-		if deficit := ratSub(ratOf(least), p.sum(members)); deficit.Sign() > 0 {
-			place(p.members[zone:zone+1], deficit)
+	for _, members := range p.members {
+		required := int64(min(len(members), p.rule.level)) * p.total
+		deficit := ratSub(ratOf(required), p.sum(members))
+		if deficit.Sign() > 0 {
+			place([][]int32{members}, deficit)
 			surplus = ratSub(surplus, deficit)
 		}
 	}
+
+	// The rest may go to any zone.
 	place(p.members, surplus)
 }
 
-// pour adds an amount to the shares in some zones, in proportion to the weights, and returns
-// the part that the ceilings and the zone rule do not admit. Each round fills a node or a
-// zone, or is the last.
+// pour adds an amount to the shares of some nodes, which are listed by zone, in proportion to
+// their weights. It returns the part that the ceilings and the zone rule do not admit.
 func (p *portion) pour(zones [][]int32, amount *big.Rat, ceilings []*big.Rat) *big.Rat {
 	full := func(node int32) bool { return p.shares[node].Cmp(ceilings[node]) >= 0 }
-	room := func(members []int32) *big.Rat { return ratSub(ratOf(int64(p.rule.level+1)*p.total), p.sum(members)) }
+
+	// Each round offers all that is left. It fills a node or a zone, or is the last.
 	for amount.Sign() > 0 {
-		weights, total := make([]int64, len(zones)), int64(0)
+		receivers := make([][]int32, len(zones)) // by zone: the nodes that can take more
+		weight := int64(0)
 		for zone, members := range zones {
-			if room(members).Sign() > 0 {
-				for _, node := range without(members, full) {
-					weights[zone] += int64(p.nodes[node].weight)
-				}
+			if p.zoneSpace(members).Sign() > 0 {
+				receivers[zone] = without(members, full)
+				weight += p.weightOf(receivers[zone])
 			}
-			total += weights[zone]
 		}
-		if total == 0 {
+		if weight == 0 {
 			break
 		}
-		rate := ratMul(amount, big.NewRat(1, total))
-		for zone, members := range zones {
-			if weights[zone] == 0 {
+
+		// A rate is an amount per unit of weight. A zone that would overflow gets a lower one.
+		rate := ratMul(amount, big.NewRat(1, weight))
+		for zone, nodes := range receivers {
+			if len(nodes) == 0 {
 				continue
 			}
-			zoneRate := ratMin(rate, ratMul(room(members), big.NewRat(1, weights[zone])))
-			for _, node := range without(members, full) {
-				offer := ratMul(zoneRate, ratOf(int64(p.nodes[node].weight)))
-				taken := ratMin(offer, ratSub(ceilings[node], p.shares[node]))
-				p.shares[node] = ratAdd(p.shares[node], taken)
-				amount = ratSub(amount, taken)
-			}
+			fillingRate := ratMul(p.zoneSpace(zones[zone]), big.NewRat(1, p.weightOf(nodes)))
+			amount = ratSub(amount, p.raise(nodes, ratMin(rate, fillingRate), ceilings))
 		}
 	}
 	return amount
+}
+
+// raise adds rate times its weight to the share of each node, up to its ceiling, and returns the
+// total that it has added.
+func (p *portion) raise(nodes []int32, rate *big.Rat, ceilings []*big.Rat) *big.Rat {
+	added := new(big.Rat)
+	for _, node := range nodes {
+		offer := ratMul(rate, ratOf(int64(p.nodes[node].weight)))
+		taken := ratMin(offer, ratSub(ceilings[node], p.shares[node]))
+		p.shares[node] = ratAdd(p.shares[node], taken)
+		added.Add(added, taken)
+	}
+	return added
+}
+
+// zoneSpace returns the further load that the zone rule admits on the members of one zone.
+func (p *portion) zoneSpace(members []int32) *big.Rat {
+	most := int64(p.rule.level+1) * p.total
+	return ratSub(ratOf(most), p.sum(members))
+}
+
+func (p *portion) weightOf(nodes []int32) (weight int64) {
+	for _, node := range nodes {
+		weight += int64(p.nodes[node].weight)
+	}
+	return weight
 }
 
 func (p *portion) sum(nodes []int32) *big.Rat {

@@ -8,6 +8,12 @@ import (
 
 // A leveler balances a scheme whose sizes differ. The best such scheme is NP-hard to find,
 // so it makes greedy transfers, and then enforces a bound that can always be met.
+//
+// Terms:
+//
+//   - sweep: one pass that offers each replica to an emptier node.
+//   - the bound: every load differs from its share by less than the largest size.
+//   - relief: a transfer off a node that exceeds its capacity, whether or not it evens the loads.
 type leveler struct {
 	*scheme
 	mean, largest int64   // of the sizes
@@ -70,48 +76,74 @@ func (s *scheme) balanceSizes(allowed drift) {
 	if s.active == 0 {
 		return
 	}
-	l := leveler{scheme: s, order: slices.Clone(s.all)}
-	var load, filled int64
-	for _, d := range s.demands {
-		load += d.size * int64(d.width)
-		l.mean += d.size
-		filled += min(d.size, 1)
-		l.largest = max(l.largest, d.size)
-	}
-	l.mean /= filled
-	// With few partitions on each node, the mean size alone would tolerate too much.
-	l.tolerance = max(min(2*l.mean, load/int64(s.active)/10), 1)
-	slices.SortFunc(l.order, l.byExcess)
+	l := s.newLeveler()
 
 	// The cheapest kinds of transfer go first. These only redirect copies that are needed anyway.
-	l.sweepTwice(sweepRule{priceInFlight, true}, sweepRule{priceCrossing, true}, sweepRule{priceCrossing, false})
-	if l.withinBound(allowed.hard) && !l.improvable(allowed.soft) && !l.relieve() {
-		return
+	l.sweepTwice(sweepRule{maxIncrease: priceInFlight, snug: true})
+	l.sweepTwice(sweepRule{maxIncrease: priceCrossing, snug: true})
+	l.sweepTwice(sweepRule{maxIncrease: priceCrossing})
+
+	// All further transfers add copies, which only too much drift or an overfull node justifies.
+	if l.withinBound(allowed.hard) && !l.improvable(allowed.soft) {
+		relieved := l.relieve()
+		if !relieved {
+			return
+		}
 	}
-	l.sweepTwice(sweepRule{priceLocal, true}, sweepRule{priceRemote, true})
+
+	// Level the loads, again with the cheapest transfers first.
+	l.sweepTwice(sweepRule{maxIncrease: priceLocal, snug: true})
+	l.sweepTwice(sweepRule{maxIncrease: priceRemote, snug: true})
 	unrestricted := sweepRule{maxIncrease: priceRemote}
 	for l.sweep(unrestricted) {
 	}
-	l.enforceBound()
+
+	// Single transfers may not reach the bound. Enforcing it can make more of them worthwhile.
 	// A sweep leaves both nodes between their previous excesses, so it keeps the bound. It
 	// overfills no node, so it does not undo a relief.
+	l.enforceBound()
 	for l.sweep(unrestricted) || l.relieve() {
 	}
+}
+
+// newLeveler returns a leveler for a scheme with an active node, and a demand that is not empty.
+func (s *scheme) newLeveler() *leveler {
+	l := &leveler{scheme: s, order: slices.Clone(s.all)}
+	slices.SortFunc(l.order, l.byExcess)
+
+	var load, sizes, nonempty int64
+	for _, d := range s.demands {
+		load += d.size * int64(d.width)
+		sizes += d.size
+		nonempty += min(d.size, 1)
+		l.largest = max(l.largest, d.size)
+	}
+	l.mean = sizes / nonempty
+
+	// With few partitions on each node, the mean size alone would tolerate too much.
+	meanLoad := load / int64(s.active)
+	l.tolerance = max(min(2*l.mean, meanLoad/10), 1)
+	return l
 }
 
 // relieve transfers one replica from each node that exceeds its capacity, even if the balance
 // gains nothing, and reports whether it moved any. It keeps the bound.
 func (l *leveler) relieve() (moved bool) {
-	overfull := without(l.all, func(node int32) bool { return l.fits(node, 0) })
+	withinLimit := func(node int32) bool { return l.fits(node, 0) }
+	overfull := without(l.all, withinLimit)
 	if len(overfull) == 0 {
 		return false
 	}
+
 	held := l.holdings()
 	for _, from := range overfull {
+		// The emptiest node that can take any replica receives one.
 		for _, to := range l.order {
-			room := min(l.capacities[to], l.quotas[to].hi+l.largest-1) - l.loads[to]
-			movable := without(held[from], func(p int32) bool { return l.demands[p].size > room || !l.canTransfer(int(p), from, to) })
-			if len(movable) > 0 {
+			maxLoad := min(l.capacities[to], l.quotas[to].hi+l.largest-1) // by its capacity and the bound
+			stuck := func(p int32) bool {
+				return l.demands[p].size > maxLoad-l.loads[to] || !l.canTransfer(int(p), from, to)
+			}
+			if movable := without(held[from], stuck); len(movable) > 0 {
 				l.move(l.bestTransfer(movable, from, to), from, to)
 				moved = true
 				break
@@ -131,13 +163,11 @@ func (l *leveler) canLevel(p int, from, to int32) bool {
 	return l.fits(to, l.demands[p].size) && l.canTransfer(p, from, to)
 }
 
-// sweepTwice applies each rule up to twice. Further sweeps would each scan every replica to
+// sweepTwice applies a rule up to twice. Further sweeps would each scan every replica to
 // find a few more transfers.
-func (l *leveler) sweepTwice(rules ...sweepRule) {
-	for _, rule := range rules {
-		if l.sweep(rule) {
-			l.sweep(rule)
-		}
+func (l *leveler) sweepTwice(rule sweepRule) {
+	if l.sweep(rule) {
+		l.sweep(rule)
 	}
 }
 
@@ -155,24 +185,36 @@ func (l *leveler) withinBound(fraction float64) bool {
 	return true
 }
 
-// improvable reports whether some transfer would be worthwhile even if both loads were closer
-// by a fraction of the smaller share. Leveling leaves no worthwhile transfer at all, so the
-// loads must drift that far before it starts again.
+// improvable reports whether some transfer is worthwhile even after allowing for drift, which is a
+// fraction of the share. Leveling leaves no worthwhile transfer at all, so the loads must drift
+// that far before it starts again.
 func (l *leveler) improvable(fraction float64) bool {
 	held := l.holdings()
 	for _, from := range l.order {
 		for _, to := range l.order {
-			gap := l.excess(from) - l.excess(to)
-			if l.fits(from, 0) {
-				gap -= int64(2 * fraction * float64(min(l.quotas[from].lo, l.quotas[to].lo)))
+			gap := l.gapBeyondDrift(from, to, fraction)
+			if gap < l.tolerance {
+				continue // it justifies no transfer of any size
 			}
-			helps := func(p int32) bool { return l.justifies(gap, l.demands[p].size) && l.canLevel(int(p), from, to) }
-			if l.justifies(gap, 0) && slices.ContainsFunc(held[from], helps) {
-				return true
+			for _, p := range held[from] {
+				if l.justifies(gap, l.demands[p].size) && l.canLevel(int(p), from, to) {
+					return true
+				}
 			}
 		}
 	}
 	return false
+}
+
+// gapBeyondDrift returns the difference in excess between two nodes that remains if each may
+// drift by a fraction of the smaller share. No drift excuses a sender that exceeds its limit.
+func (l *leveler) gapBeyondDrift(from, to int32, fraction float64) int64 {
+	gap := l.excess(from) - l.excess(to)
+	if !l.fits(from, 0) {
+		return gap
+	}
+	smallerShare := min(l.quotas[from].lo, l.quotas[to].lo)
+	return gap - int64(2*fraction*float64(smallerShare))
 }
 
 func (l *leveler) byExcess(a, b int32) int {
@@ -195,36 +237,38 @@ func (l *leveler) move(p int, from, to int32) {
 // sweep offers each replica once, always from the fullest node that has one left, and
 // reports whether it moved any. Each transfer lowers the sum of the squared excesses.
 func (l *leveler) sweep(rule sweepRule) (moved bool) {
-	if !l.worthwhile(0, l.order[len(l.order)-1], l.order[0], rule) {
+	// A node has nothing to give if not even the smallest transfer to the emptiest node is worthwhile.
+	canGive := func(node int32) bool { return l.worthwhile(0, node, l.order[0], rule) }
+	fullest := len(l.order) - 1
+	if !canGive(l.order[fullest]) {
 		return false
 	}
-	held := l.offers(rule)
-	for at := len(l.order) - 1; at > 0; {
+
+	unoffered := l.offers(rule)
+	for at := fullest; at > 0; {
 		from := l.order[at]
-		if len(held[from]) == 0 || !l.worthwhile(0, from, l.order[0], rule) {
+		if len(unoffered[from]) == 0 || !canGive(from) {
 			at--
 			continue
 		}
-		p := l.takeRandom(&held[from])
+
+		p := l.takeRandom(&unoffered[from])
 		if to := l.receiver(p, from, rule); to != noNode {
 			l.move(p, from, to)
 			moved = true
-			at = len(l.order) - 1
+			at = fullest // the move has changed the order
 		}
 	}
 	return moved
 }
 
-// offers is like [scheme.holdings], without the rows that the rule cannot change: those
-// that consist of all their bids, if the rule allows no new copy.
+// offers returns the demands whose replicas each node may offer in a sweep. It is like
+// [scheme.holdings], but omits the rows that the rule cannot change.
 func (l *leveler) offers(rule sweepRule) [][]int32 {
+	allowsNewCopies := rule.maxIncrease >= priceLocal
 	held := make([][]int32, l.active)
 	for p, row := range l.rows {
-		if l.demands[p].size == 0 {
-			continue
-		}
-		unstarted := func(node int32) bool { return l.price(p, node) >= priceLocal }
-		if rule.maxIncrease < priceLocal && len(l.demands[p].bids) == len(row) && !slices.ContainsFunc(row, unstarted) {
+		if l.demands[p].size == 0 || !allowsNewCopies && l.settled(p) {
 			continue
 		}
 		for _, node := range row {
@@ -232,6 +276,13 @@ func (l *leveler) offers(rule sweepRule) [][]int32 {
 		}
 	}
 	return held
+}
+
+// settled reports whether any change of a row would add a copy. That is so if the row has exactly
+// the bidders: it has no new copy to redirect, and no other node has the data.
+func (l *leveler) settled(p int) bool {
+	needsCopy := func(node int32) bool { return l.price(p, node) >= priceLocal }
+	return len(l.demands[p].bids) == len(l.rows[p]) && !slices.ContainsFunc(l.rows[p], needsCopy)
 }
 
 // receiver returns the node to which from should transfer its replica of p, or noNode. The transfer

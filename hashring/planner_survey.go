@@ -1,8 +1,8 @@
 package hashring
 
 import (
-	"cmp"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -76,46 +76,62 @@ func (s *survey) addTable(t int) {
 	}
 }
 
-// resolveSizes applies the default size, and sets the unit.
+// resolveSizes applies the default size, checks the total, and sets the unit.
 func (s *survey) resolveSizes() error {
-	sum, known := 0.0, 0
-	first, equal := int64(0), true
+	mean, equal := s.meanSize()
+	for i := range s.unavailable {
+		s.unavailable[i].applyDefaultSize(mean)
+	}
+
+	remaining := int64(maxTotalSize)
+	largest := int64(0)
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.applyDefaultSize(mean)
+		largest = max(largest, sh.size)
+
+		replicas := int64(s.tables[sh.table].Replicas)
+		if sh.size > remaining/replicas { // the product could overflow
+			return fmt.Errorf("the total Size of all replicas exceeds the limit of 2^60: %w", ErrOptions)
+		}
+		remaining -= sh.size * replicas
+	}
+
+	// If the sizes are equal, each shard is one unit or none, and the exact solver applies.
+	s.unit = 1
+	if equal {
+		s.unit = largest
+	}
+	return nil
+}
+
+// meanSize returns the mean of the sizes that are set, or 1 if none is, and reports whether they
+// are all equal.
+func (s *survey) meanSize() (mean int64, equal bool) {
+	sum, count := 0.0, 0 // an integer sum could overflow
+	least, most := int64(math.MaxInt64), int64(0)
 	for _, sh := range s.shards {
 		if sh.size > 0 {
 			sum += float64(sh.size)
-			known++
-			first = cmp.Or(first, sh.size)
-			equal = equal && sh.size == first
+			count++
+			least, most = min(least, sh.size), max(most, sh.size)
 		}
-	}
-	mean := max(int64(min(sum/float64(max(known, 1)), maxTotalSize)), 1)
-	if equal && known > 0 {
-		mean = first // without a rounding error
-	}
-	resolve := func(sh *shard) {
-		if sh.size == 0 && !sh.state.Empty {
-			sh.size = mean
-		}
-	}
-	for i := range s.unavailable {
-		resolve(&s.unavailable[i])
 	}
 
-	room := int64(maxTotalSize)
-	for i := range s.shards {
-		sh := &s.shards[i]
-		resolve(sh)
-		s.unit = max(s.unit, sh.size)
-		replicas := int64(s.tables[sh.table].Replicas)
-		if sh.size > room/replicas {
-			return fmt.Errorf("the total Size of all replicas exceeds the limit of 2^60: %w", ErrOptions)
-		}
-		room -= sh.size * replicas
+	switch {
+	case count == 0:
+		return 1, true
+	case least == most:
+		return most, true // without a rounding error
 	}
-	if !equal {
-		s.unit = 1
+	return int64(min(sum/float64(count), maxTotalSize)), false
+}
+
+// applyDefaultSize sets the size of a shard that has none, unless it is marked as empty.
+func (sh *shard) applyDefaultSize(size int64) {
+	if sh.size == 0 && !sh.state.Empty {
+		sh.size = size
 	}
-	return nil
 }
 
 // viable reports whether a copy of sh can still finish, and its destination may keep it.

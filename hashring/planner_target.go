@@ -14,22 +14,32 @@ func (s *survey) loadPlan() bool {
 	if slices.ContainsFunc(s.tables, func(a Assignment) bool { return a.PlanID != id }) {
 		return false
 	}
+
 	for i := range s.shards {
 		sh := &s.shards[i]
-		if len(sh.state.Target) > 0 {
+		switch {
+		case len(sh.holders) == 0:
+			// The partition could not be created, and so stores no target. Any row shows whether
+			// it can be now, in which case Next makes a new plan.
+			sh.target = s.anyRow(s.shapes[sh.table])
+		case len(sh.state.Target) > 0:
 			sh.target = s.live(sh.state.Target)
-		} else {
+		default:
+			// A target is not stored once the active holders have reached it.
 			sh.target = without(sh.holders, s.draining)
-		}
-		// A partition that could not be created stores no target. Any row shows whether it
-		// can be now.
-		for node := int32(0); len(sh.holders) == 0 && int(node) < s.active; node++ {
-			if s.extends(sh.target, s.shapes[sh.table], node) {
-				sh.target = append(sh.target, node)
-			}
 		}
 	}
 	return true
+}
+
+// anyRow returns the first active nodes that form a row of the given shape.
+func (s *survey) anyRow(shape rowShape) (row []int32) {
+	for node := range int32(s.active) {
+		if s.extends(row, shape, node) {
+			row = append(row, node)
+		}
+	}
+	return row
 }
 
 // planID returns a nonzero checksum of the targets and of everything that they depend on.
@@ -41,6 +51,8 @@ func (s *survey) planID(tables []Assignment) uint64 {
 			sum = mix64(sum+golden) ^ v
 		}
 	}
+
+	// The nodes and the tables.
 	add(uint64(s.active), uint64(len(s.unavailable)), math.Float64bits(s.planner.Tolerance))
 	for i, n := range s.nodes {
 		add(xxh3.HashString(n.id), uint64(n.weight), uint64(s.zones[i]), uint64(s.capacities[i]))
@@ -48,27 +60,36 @@ func (s *survey) planID(tables []Assignment) uint64 {
 	for _, table := range tables {
 		add(uint64(table.Replicas), uint64(len(table.Partitions)))
 	}
+
+	// Each shard's size, nodes, owner and target.
 	for i := range s.shards {
 		sh := &s.shards[i]
 		state := &tables[sh.table].Partitions[sh.partition]
-		// Complete and Fail only move a node between these lists, which preserves the total.
-		var nodes, owner uint64
-		for _, id := range slices.Backward(state.Holders) {
-			owner = xxh3.HashString(id)
-			nodes += owner
+		owner := uint64(0)
+		if len(state.Holders) > 0 {
+			owner = xxh3.HashString(state.Holders[0])
 		}
-		for _, c := range state.Copies {
-			nodes += xxh3.HashString(c.To)
-		}
-		for _, c := range state.Failures {
-			nodes += xxh3.HashString(c.To)
-		}
-		add(uint64(sh.size), nodes, owner)
+		add(uint64(sh.size), state.sumOfNodes(), owner)
 		for _, id := range state.Target {
 			add(xxh3.HashString(id))
 		}
 	}
 	return max(sum, 1)
+}
+
+// sumOfNodes returns the sum of the hashes of the holders, and of the destinations of all copies,
+// failed or not. Complete and Fail only move a node between these lists, which preserves the sum.
+func (s *PartitionState) sumOfNodes() (sum uint64) {
+	for _, id := range s.Holders {
+		sum += xxh3.HashString(id)
+	}
+	for _, c := range s.Copies {
+		sum += xxh3.HashString(c.To)
+	}
+	for _, c := range s.Failures {
+		sum += xxh3.HashString(c.To)
+	}
+	return sum
 }
 
 // makePlan sets the target of each shard. It ignores absences and failed copies, which are
