@@ -5,7 +5,10 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 func TestKetamaRoundsInFloat32(t *testing.T) {
@@ -74,5 +77,37 @@ func TestShardsWithEqualHashesTie(t *testing.T) {
 	r, ties := newRendezvous([]server{{name: "a"}, {name: "a"}, {name: "a"}})
 	if got := r.owner("key"); ties != 1 || got != 0 {
 		t.Errorf("got %d ties and owner %d, want 1 tie and the first shard", ties, got)
+	}
+}
+
+// The searches for the first shards must agree with a sort of all, also if shards have equal hashes.
+func TestGoRedisWalkMatchesASort(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(7, 8))
+	for round := range 500 {
+		servers := make([]server, 1+rnd.IntN(12))
+		for i := range servers {
+			servers[i].name = strconv.Itoa(rnd.IntN(40))
+		}
+		r, ties := newRendezvous(servers)
+		key := strconv.Itoa(round) // a key that is a shard's name gives it the score 0
+
+		score := func(i uint32) uint64 {
+			return xorshift(xxhash.Sum64String(key)^xxhash.Sum64String(servers[i].name)) * multiplier
+		}
+		var got, want []uint32
+		for i := range servers {
+			want = append(want, uint32(i))
+		}
+		slices.SortStableFunc(want, func(i, j uint32) int { return cmp.Compare(score(j), score(i)) })
+
+		r.walk(key, ties > 0, func(shard uint32) bool {
+			if !slices.Contains(got, shard) {
+				got = append(got, shard)
+			}
+			return true
+		})
+		if !slices.Equal(got, want) {
+			t.Fatalf("key %q, shards %v: got the order %v, want %v", key, servers, got, want)
+		}
 	}
 }
