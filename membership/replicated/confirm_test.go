@@ -92,3 +92,31 @@ func TestConcurrentSetsOfADistantClientSucceed(t *testing.T) {
 		writes.Wait()
 	})
 }
+
+// The writes of a client that has died or stalled hold all turns of their key, and wait for their confirmations.
+func TestSilentClientDoesNotBlockItsKey(t *testing.T) {
+	for _, dies := range []bool{true, false} {
+		scenario(t, 3, func(c *cluster) {
+			client, member := c.addClient("client"), c.ownerOf("k")
+			c.ok(client.Set(c.Context(), "k", []byte("first")))
+			c.delayLink(member, "client", 3*time.Second)
+
+			var writes sync.WaitGroup
+			defer elapse(requestTimeout) // for the writes that block no other
+			defer writes.Wait()
+			for range writesPerKey {
+				writes.Go(func() {
+					if err := client.Set(c.Context(), "k", []byte("slow")); err != nil && !dies {
+						c.Errorf("a write that has lost its turn has failed: %v", err)
+					}
+				})
+			}
+			elapse(100 * time.Millisecond)
+			c.delayLink(member, "client", 0)
+			if dies {
+				c.Kill("client")
+			}
+			c.ok(c.store(member).Set(c.within(1500*time.Millisecond), "k", []byte("next")))
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -273,6 +274,62 @@ func TestDistantCallerIsNoOverload(t *testing.T) {
 		writes.Wait()
 		if l := c.store(member).member.Load().limiters.of(lane{member, true}, nil); l.limit < firstLimit {
 			c.Errorf("the limit has fallen to %d", l.limit)
+		}
+	})
+}
+
+// The client's limit falls while all of its requests time out, and no request follows that could raise it.
+func TestClientTakesABurstAfterAnOutage(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink(transporttest.Any, transporttest.Any, 30*time.Millisecond)
+		burst := func() error {
+			ctx, errs := c.within(time.Second), make([]error, 100)
+			var writes sync.WaitGroup
+			for i := range errs {
+				writes.Go(func() { errs[i] = client.Set(ctx, fmt.Sprint(i), nil) })
+			}
+			writes.Wait()
+			return cmp.Or(errs...)
+		}
+
+		for _, storage := range c.storages {
+			storage.inject(storageFaults{hangWrites: true})
+		}
+		for range 4 {
+			c.wantError(burst(), "unavailable")
+		}
+		c.healStorages()
+		elapse(2 * requestTimeout)
+		c.ok(burst())
+	})
+}
+
+// The writes of the popular key wait for each other, which says nothing about the other keys of its member.
+func TestPopularKeyOfAClientDelaysNoOther(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client, other := c.addClient("client"), "k"
+		for c.ownerOf(other) != c.ownerOf("popular") {
+			other += "k"
+		}
+		c.ok(client.Set(c.Context(), "popular", nil))
+		for _, storage := range c.storages {
+			storage.inject(storageFaults{writeDelay: 30 * time.Millisecond})
+		}
+
+		var writes sync.WaitGroup
+		defer writes.Wait()
+		for range 4 * firstLimit {
+			writes.Go(func() {
+				if err := client.Set(c.Context(), "popular", nil); err != nil {
+					c.Error(err)
+				}
+			})
+		}
+		for range 10 {
+			elapse(50 * time.Millisecond)
+			c.ok(client.Set(c.within(200*time.Millisecond), other, nil))
 		}
 	})
 }

@@ -11,6 +11,10 @@ import (
 // record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes (rule 9).
 const writesPerKey = 8
 
+// forwardsPerKey limits the writes of one key that a client has in flight. They wait for their turns at a member, so
+// without a limit a popular key would take all of the client's places. A larger one only hides the round trip.
+const forwardsPerKey = 4 * writesPerKey
+
 // turns makes further writes of a key wait, in the order of their arrival. The zero value is ready to use.
 type turns struct {
 	mu   sync.Mutex
@@ -22,9 +26,9 @@ type keyTurns struct {
 	inFlight chan struct{} // holds a token for each write in flight
 }
 
-// take waits up to requestTimeout for a turn to write key. Unless it fails, the caller must call end.
-func (t *turns) take(ctx context.Context, key string) error {
-	k := t.enter(key)
+// take waits up to requestTimeout for one of n turns to write key. Unless it fails, the caller must call end.
+func (t *turns) take(ctx context.Context, key string, n int) error {
+	k := t.enter(key, n)
 	select {
 	case k.inFlight <- struct{}{}:
 		return nil
@@ -48,7 +52,15 @@ func (t *turns) take(ctx context.Context, key string) error {
 // end ends a turn.
 func (t *turns) end(key string) { <-t.exit(key).inFlight }
 
-func (t *turns) enter(key string) *keyTurns {
+// wanted reports whether a write waits for a turn. The caller must have one.
+func (t *turns) wanted(key string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.keys[key]
+	return k.writes > cap(k.inFlight)
+}
+
+func (t *turns) enter(key string, n int) *keyTurns {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.keys == nil {
@@ -56,7 +68,7 @@ func (t *turns) enter(key string) *keyTurns {
 	}
 	k := t.keys[key]
 	if k == nil {
-		k = &keyTurns{inFlight: make(chan struct{}, writesPerKey)}
+		k = &keyTurns{inFlight: make(chan struct{}, n)}
 		t.keys[key] = k
 	}
 	k.writes++
