@@ -69,7 +69,7 @@ func (p *parser) nginx(text string) error {
 	if err != nil {
 		return err
 	}
-	name, block, err := choose(p, "nginx upstream blocks", blocks)
+	name, block, err := p.choose("nginx upstream blocks", blocks)
 	if err != nil {
 		return err
 	}

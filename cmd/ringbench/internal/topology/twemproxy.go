@@ -58,7 +58,7 @@ func (p *parser) twemproxy() error {
 		return p.onLine(0, err)
 	}
 	p.identified = true
-	name, pool, err := choose(p, "twemproxy pools", pools)
+	name, pool, err := p.choose("twemproxy pools", pools)
 	if err != nil {
 		return err
 	}
