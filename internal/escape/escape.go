@@ -53,7 +53,7 @@ func Lines(s string) string {
 
 // JSON replaces the unprintable characters in the output of encoding/json with
 // \u escapes. The result decodes to the same value. It also escapes U+FFFD, the
-// replacement for invalid UTF-8, which only some versions of Go do.
+// replacement for invalid UTF-8, which encoding/json does not.
 func JSON(text []byte) []byte {
 	safe := make([]byte, 0, len(text))
 	for _, r := range string(text) {

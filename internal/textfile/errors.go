@@ -18,8 +18,8 @@ import (
 // result wraps err. An error without a position, including nil, is returned
 // unchanged.
 //
-// For a Decoder's type error, data must not start with white space, which only
-// some versions of Go count. [Unmarshal] has no such limit.
+// For a Decoder's type error, data must not start with white space, which its
+// offsets omit. [Unmarshal] has no such limit.
 func JSONError(data []byte, err error) error {
 	var kind *json.UnmarshalTypeError
 	switch {
@@ -39,21 +39,17 @@ func SyntaxOffset(data []byte) int64 {
 	// An error is at the end of the invalid character or escape sequence,
 	// so it can take a few scans to find the first invalid byte.
 	for {
-		var syntax *json.SyntaxError
-		if !errors.As(json.Unmarshal(data, new(struct{})), &syntax) || endsEarly(data, syntax) {
+		syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(struct{})))
+		if !ok || endsEarly(syntax) {
 			return int64(len(data))
 		}
 		data = data[:syntax.Offset-1]
 	}
 }
 
-// endsEarly reports whether the only fault of data is that it is incomplete.
-func endsEarly(data []byte, err *json.SyntaxError) bool {
-	if err.Offset == 0 || err.Error() == "unexpected end of JSON input" {
-		return true
-	}
-	// With GOEXPERIMENT=nojsonv2, the end of the input inside a literal is reported as a space.
-	return strings.HasPrefix(err.Error(), "invalid character ' '") && data[err.Offset-1] != ' '
+// endsEarly reports whether the only fault of the input is that it is incomplete.
+func endsEarly(err *json.SyntaxError) bool {
+	return err.Offset == 0 || err.Error() == "unexpected end of JSON input"
 }
 
 // Unmarshal is like [json.Unmarshal], but its errors have a line and a column,
@@ -65,7 +61,7 @@ func Unmarshal(data []byte, v any, configure func(*json.Decoder)) error {
 		kind   *json.UnmarshalTypeError
 		err    error
 	)
-	// Only some versions of Go count leading white space in a Decoder's offsets.
+	// A Decoder's offsets omit leading white space.
 	value := bytes.TrimLeft(data, " \t\r\n")
 	start := int64(len(data) - len(value))
 

@@ -48,6 +48,7 @@ var treeRules = []struct {
 	{"Go code is ASCII", checkASCII},
 	{"packages and exported names have doc comments", checkDocs},
 	{"no init functions", checkInit},
+	{"no files are left from patches, merges or editors", checkStrayFiles},
 	{"fields of a component are private to its files", checkFields},
 	{"no test skips or sleeps", checkTests},
 	{"tests are isolated from the user's settings", checkIsolation},

@@ -1,5 +1,3 @@
-//go:build goexperiment.jsonv2
-
 package entity
 
 import (
@@ -16,8 +14,8 @@ import (
 	"unicode/utf8"
 )
 
-// stableEscapes returns text, the JSON of v, with the escape sequences of Go 1.26. That version escapes U+FFFD
-// where it replaces invalid UTF-8, and does not escape U+2028 and U+2029 in the result of a MarshalJSON.
+// stableEscapes returns text, the JSON of v, with the escape sequences that stored hashes cover. They escape U+FFFD
+// where it replaces invalid UTF-8, and do not escape U+2028 and U+2029 in the result of a MarshalJSON.
 // The text does not show where such a character came from, so v is then encoded again.
 //
 // If that fails or changes anything else, it returns text, at the cost of one write of an equal document.
@@ -83,7 +81,7 @@ func marshalStableMap(encoder *jsontext.Encoder, m reflect.Value) error {
 	return encoder.WriteToken(jsontext.EndObject)
 }
 
-// stableQuote returns the JSON string that Go 1.26 writes for s.
+// stableQuote returns s as a JSON string, with the escape sequences of stableEscapes.
 func stableQuote(s string) []byte {
 	text := []byte{'"'}
 	var quoted []byte

@@ -110,7 +110,7 @@ func Decode(text string, v any, strict bool) error {
 
 // memberError restates the mismatch of a member without the names of Go types.
 func memberError(e *json.UnmarshalTypeError) error {
-	// Depending on the version of Go, the path has the names of embedded structs, and the indexes of elements.
+	// The path may also have the names of embedded structs, and the indexes of elements.
 	var name string
 	for part := range strings.SplitSeq(e.Field, ".") {
 		if strings.Trim(part, "0123456789") != "" {
