@@ -58,6 +58,5 @@ func TestQueueOfAKindWithoutAHostHasItsOwnSeries(t *testing.T) {
 
 // elapse advances the fake clock, and lets all goroutines react. It panics outside a bubble.
 func elapse(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

@@ -39,6 +39,5 @@ func simulate(t *testing.T, test func(*testing.T)) {
 
 // elapse advances the fake clock, and lets all goroutines react. It panics outside a bubble.
 func elapse(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

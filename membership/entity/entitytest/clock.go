@@ -260,8 +260,7 @@ func (e *Env) idleUntil(t time.Time) {
 		time.Sleep(time.Until(t))
 		return
 	}
-	time.Sleep(skipMargin)
-	synctest.Wait()
+	synctest.Sleep(skipMargin)
 	attended := slices.ContainsFunc(e.running(), func(h host) bool { return h.Attended() })
 	if attended || e.work() != "" {
 		time.Sleep(minSkip - skipMargin)

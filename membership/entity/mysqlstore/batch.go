@@ -72,7 +72,7 @@ func (b *batch) lockStates() error {
 			expected = append(expected, stateRef(w.ID[:]))
 		}
 	}
-	locked, err := findMap[uint64](b.conn, statesTable, `version`, expected, skipLocked)
+	locked, err := b.conn.findMap[uint64](statesTable, `version`, expected, skipLocked)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (b *batch) lockStates() error {
 			return err
 		}
 	}
-	unlocked, err := findMap[uint64](b.conn, statesTable, `version`, others, noLock)
+	unlocked, err := b.conn.findMap[uint64](statesTable, `version`, others, noLock)
 	if err != nil {
 		return err
 	}
@@ -155,11 +155,11 @@ func consumed(w *sqlbase.Write) (refs []ref) {
 func (c conn) lockExisting(t table, refs []ref, mode lockMode) (presence, error) {
 	columns := `id, ` + t.home + ` AS owner`
 	scan := func(rows *sql.Rows, r *ref) error { return rows.Scan(&r.id, &r.home) }
-	existing, err := find(c, t, columns, refs, noLock, scan)
+	existing, err := c.find(t, columns, refs, noLock, scan)
 	if err != nil {
 		return nil, err
 	}
-	locked, err := find(c, t, columns, existing, mode, scan)
+	locked, err := c.find(t, columns, existing, mode, scan)
 	p := make(presence, len(existing))
 	for _, r := range existing {
 		p[r] = false

@@ -21,12 +21,12 @@ func (s *Store) ReadRecords(ctx context.Context, cursor string) (page []entity.S
 	if withDocuments {
 		w.size = `{table}.size + COALESCE((SELECT d.size FROM {docs} AS d WHERE d.id = {table}.id), 0)`
 	}
-	page, next, err = readPage(ctx, s, w, func(c conn, refs []ref) ([]entity.StoredRecord, error) {
-		records, err := find(c, statesTable, `kind, {key}, version, deleted, state, meta`, refs, noLock, scanRecord)
+	page, next, err = s.readPage(ctx, w, func(c conn, refs []ref) ([]entity.StoredRecord, error) {
+		records, err := c.find(statesTable, `kind, {key}, version, deleted, state, meta`, refs, noLock, scanRecord)
 		if err != nil || !withDocuments {
 			return records, err
 		}
-		documents, err := findMap[[]byte](c, docsTable, `doc`, refs, noLock)
+		documents, err := c.findMap[[]byte](docsTable, `doc`, refs, noLock)
 		for i, r := range records {
 			records[i].Document = documents[string(sqlbase.RowID(r.Kind, r.Key))]
 		}
@@ -57,14 +57,14 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 		lock = ` LOCK IN SHARE MODE`
 	}
 	sh := s.shards.all()[0] // the gateway merges the rows of all shards
-	rows, err := read(ctx, sh, current(func(c conn) ([]queued, error) {
-		return query(c, scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`+lock, []byte(cursor), sqlbase.BulkRows)
+	rows, err := sh.read(ctx, current(func(c conn) ([]queued, error) {
+		return c.query(scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`+lock, []byte(cursor), sqlbase.BulkRows)
 	}))
 	if len(rows) == 0 {
 		return nil, "", wrap("read queue", err)
 	}
 	rows = sqlbase.Prefix(rows, sqlbase.BulkRows, sqlbase.PageBytes, func(q queued) int { return q.ref.size })
-	page, err = read(ctx, sh, func(c conn) ([]entity.Message, error) { return c.loadBodies(rows) })
+	page, err = sh.read(ctx, func(c conn) ([]entity.Message, error) { return c.loadBodies(rows) })
 	return page, rows[len(rows)-1].ID, wrap("read queue", err)
 }
 
@@ -142,7 +142,7 @@ func (c conn) deleteRows(rows entity.Rows) error {
 
 // changeRows calls f with the rows of each shard, in a transaction on it.
 func (s *Store) changeRows(ctx context.Context, rows entity.Rows, f func(conn, entity.Rows) error) error {
-	_, err := askAll(ctx, s.shards, func(ctx context.Context, sh *shard) (struct{}, error) {
+	_, err := s.shards.askAll(ctx, func(ctx context.Context, sh *shard) (struct{}, error) {
 		foreign := func(kind, key string) bool {
 			id := string(sqlbase.RowID(kind, key))
 			return id < sh.first || id > sh.last
@@ -151,7 +151,7 @@ func (s *Store) changeRows(ctx context.Context, rows entity.Rows, f func(conn, e
 			Records: slices.DeleteFunc(slices.Clone(rows.Records), func(r entity.StoredRecord) bool { return foreign(r.Kind, r.Key) }),
 			Queue:   slices.DeleteFunc(slices.Clone(rows.Queue), func(m entity.Message) bool { return foreign(m.Kind, m.Key) }),
 		}
-		return change(ctx, sh, func(c conn) (struct{}, error) { return struct{}{}, f(c, own) })
+		return sh.change(ctx, func(c conn) (struct{}, error) { return struct{}{}, f(c, own) })
 	})
 	return err
 }

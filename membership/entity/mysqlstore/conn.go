@@ -36,11 +36,11 @@ type operation[T any] func(context.Context, *shard) (T, error)
 
 // reading returns an operation that calls f outside a transaction, possibly more than once.
 func reading[T any](f func(conn) (T, error)) operation[T] {
-	return func(ctx context.Context, sh *shard) (T, error) { return read(ctx, sh, f) }
+	return func(ctx context.Context, sh *shard) (T, error) { return sh.read(ctx, f) }
 }
 
 // read calls f outside a transaction, possibly more than once. F must change only its result.
-func read[T any](ctx context.Context, sh *shard, f func(conn) (T, error)) (T, error) {
+func (sh *shard) read[T any](ctx context.Context, f func(conn) (T, error)) (T, error) {
 	return sqlbase.Read(ctx, sh.db, func(ctx context.Context, s *sqlbase.Session) (T, error) {
 		return f(sh.conn(ctx, s))
 	})
@@ -60,7 +60,7 @@ func current[T any](f func(conn) (T, error)) func(conn) (T, error) {
 }
 
 // change calls f in a transaction, which takes effect at most once. F must change only its result.
-func change[T any](ctx context.Context, sh *shard, f func(conn) (T, error)) (T, error) {
+func (sh *shard) change[T any](ctx context.Context, f func(conn) (T, error)) (T, error) {
 	return sqlbase.Change(ctx, sh.db, func(ctx context.Context, s *sqlbase.Session) (result T, err error) {
 		c := sh.conn(ctx, s)
 		err = c.transact(func() (err error) {
@@ -139,7 +139,7 @@ func (c conn) execAll(statements []string) error {
 	return nil
 }
 
-func query[T any](c conn, scan func(*sql.Rows, *T) error, statement string, args ...any) ([]T, error) {
+func (c conn) query[T any](scan func(*sql.Rows, *T) error, statement string, args ...any) ([]T, error) {
 	// The driver may prepare a query that has arguments, and that step has no lock timeout. On Vitess it asks
 	// the first shard for the types of the columns, so every read would depend on that shard.
 	statement, err := inline(statement, args)
@@ -153,7 +153,7 @@ func query[T any](c conn, scan func(*sql.Rows, *T) error, statement string, args
 // ask evaluates expressions on the server that holds a row ID, whether or not the row exists.
 func (c conn) ask(id, expressions string, dest ...any) error {
 	scan := func(rows *sql.Rows, count *int) error { return rows.Scan(append(dest, count)...) }
-	_, err := sqlbase.First(query(c, scan, `SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`, []byte(id)))
+	_, err := sqlbase.First(c.query(scan, `SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`, []byte(id)))
 	return err
 }
 
@@ -228,10 +228,10 @@ const (
 )
 
 // find returns the given columns of the rows that exist. Vitess limits the size of each result.
-func find[T any](c conn, t table, columns string, refs []ref, mode lockMode, scan func(*sql.Rows, *T) error) (found []T, _ error) {
+func (c conn) find[T any](t table, columns string, refs []ref, mode lockMode, scan func(*sql.Rows, *T) error) (found []T, _ error) {
 	for _, refs := range sqlbase.Chunks(refs, statementRows, sqlbase.PageBytes, refSize) {
 		condition, args := where(t, refs)
-		rows, err := query(c, scan, `SELECT `+columns+` FROM `+t.name+` FORCE INDEX (PRIMARY)`+condition+string(mode), args...)
+		rows, err := c.query(scan, `SELECT `+columns+` FROM `+t.name+` FORCE INDEX (PRIMARY)`+condition+string(mode), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -241,13 +241,13 @@ func find[T any](c conn, t table, columns string, refs []ref, mode lockMode, sca
 }
 
 // findMap is like find for one column, by ID. It fails if it finds a row on a replica.
-func findMap[T any](c conn, t table, column string, refs []ref, mode lockMode) (map[string]T, error) {
+func (c conn) findMap[T any](t table, column string, refs []ref, mode lockMode) (map[string]T, error) {
 	values := make(map[string]T, len(refs))
 	refused := `{replica}`
 	if mode == noLock {
 		refused = `{stale}`
 	}
-	_, err := find(c, t, `id, `+column+`, `+refused, refs, mode, func(rows *sql.Rows, id *string) error {
+	_, err := c.find(t, `id, `+column+`, `+refused, refs, mode, func(rows *sql.Rows, id *string) error {
 		var value T
 		err := rows.Scan(id, &value, primary{})
 		values[*id] = value

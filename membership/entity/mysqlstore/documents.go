@@ -24,8 +24,8 @@ func (s *Store) ScanDocuments(ctx context.Context, kind, cursor string, limit in
 		return nil, "", wrap("scan documents", err)
 	}
 	w := walk{table: docsTable, cursor: cursor, limit: limit, size: `IF(CAST(kind AS BINARY) = ?, size, NULL)`, sizeArgs: []any{[]byte(sqlbase.Text(kind))}}
-	page, next, err = readPage(ctx, s, w, func(c conn, refs []ref) ([]entity.Document, error) {
-		return find(c, docsTable, `raw_key, doc`, refs, noLock, func(rows *sql.Rows, d *entity.Document) error {
+	page, next, err = s.readPage(ctx, w, func(c conn, refs []ref) ([]entity.Document, error) {
+		return c.find(docsTable, `raw_key, doc`, refs, noLock, func(rows *sql.Rows, d *entity.Document) error {
 			return rows.Scan(&d.Key, &d.JSON)
 		})
 	})

@@ -12,7 +12,7 @@ import (
 
 // Backlog implements [entity.TxStore]. It fails while a shard is down.
 func (s *Store) Backlog(ctx context.Context, kind string) (total entity.Backlog, err error) {
-	parts, err := askAll(ctx, s.shards, reading(func(c conn) (b entity.Backlog, err error) {
+	parts, err := s.shards.askAll(ctx, reading(func(c conn) (b entity.Backlog, err error) {
 		now, err := c.now(c.shard.first)
 		if err != nil {
 			return b, err
@@ -41,7 +41,7 @@ func (c conn) oldest(columns string) string {
 }
 
 func (c conn) count(kind string, alarms bool, now int64) (n int, oldest time.Duration, err error) {
-	created, err := query(c, sqlbase.ScanValue[int64], c.oldest(`created`), []byte(kind), alarms, now, sqlbase.MaxCount)
+	created, err := c.query(sqlbase.ScanValue[int64], c.oldest(`created`), []byte(kind), alarms, now, sqlbase.MaxCount)
 	if len(created) == 0 {
 		return 0, 0, err
 	}
@@ -52,16 +52,16 @@ func (c conn) count(kind string, alarms bool, now int64) (n int, oldest time.Dur
 func (s *Store) Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
 	store.NoteRead(ctx, s, kind, "")
 	limit = max(limit, 0)
-	lists, err := askAll(ctx, s.shards, reading(func(c conn) ([]queued, error) {
+	lists, err := s.shards.askAll(ctx, reading(func(c conn) ([]queued, error) {
 		now, err := c.now(c.shard.first)
 		if err != nil {
 			return nil, err
 		}
-		messages, err := query(c, scanQueued, c.oldest(queuedColumns), []byte(kind), false, now, limit)
+		messages, err := c.query(scanQueued, c.oldest(queuedColumns), []byte(kind), false, now, limit)
 		if err != nil {
 			return nil, err
 		}
-		alarms, err := query(c, scanQueued, c.oldest(queuedColumns), []byte(kind), true, now, limit)
+		alarms, err := c.query(scanQueued, c.oldest(queuedColumns), []byte(kind), true, now, limit)
 		return append(messages, alarms...), err
 	}))
 	if err != nil {
@@ -74,13 +74,13 @@ func (s *Store) Pending(ctx context.Context, kind string, limit int) ([]entity.M
 // Delayed implements [entity.DelayedLister]. It fails while a shard is down.
 func (s *Store) Delayed(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
 	limit = max(limit, 0)
-	lists, err := askAll(ctx, s.shards, reading(func(c conn) ([]queued, error) {
+	lists, err := s.shards.askAll(ctx, reading(func(c conn) ([]queued, error) {
 		now, err := c.now(c.shard.first)
 		if err != nil {
 			return nil, err
 		}
 		from := c.fromQueue("by_age", `kind = ? AND alarm = ? AND created > ?`)
-		return query(c, scanQueued, `SELECT `+queuedColumns+from+` ORDER BY created LIMIT ?`, []byte(kind), false, now, limit)
+		return c.query(scanQueued, `SELECT `+queuedColumns+from+` ORDER BY created LIMIT ?`, []byte(kind), false, now, limit)
 	}))
 	if err != nil {
 		return nil, wrap("delayed", err)
@@ -94,7 +94,7 @@ func (s *Store) loadEarliest(ctx context.Context, lists [][]queued, limit int) (
 	rows := slices.Concat(lists...)
 	slices.SortStableFunc(rows, func(a, b queued) int { return a.Created.Compare(b.Created) })
 	rows = rows[:min(len(rows), limit)]
-	return read(ctx, s.shards.all()[0], func(c conn) ([]entity.Message, error) { return c.loadBodies(rows) })
+	return s.shards.all()[0].read(ctx, func(c conn) ([]entity.Message, error) { return c.loadBodies(rows) })
 }
 
 // Has implements [entity.QueueEditor].
@@ -105,7 +105,7 @@ func (s *Store) Has(ctx context.Context, kind, id string) (bool, error) {
 
 // locate returns the row with an ID, or none. Only the latter result needs every shard.
 func (s *Store) locate(ctx context.Context, id string) ([]queued, error) {
-	lists, err := askAll(ctx, s.shards, reading(current(func(c conn) ([]queued, error) { return c.locate(id) })))
+	lists, err := s.shards.askAll(ctx, reading(current(func(c conn) ([]queued, error) { return c.locate(id) })))
 	if rows := slices.Concat(lists...); len(rows) > 0 {
 		return rows, nil
 	}
@@ -151,14 +151,14 @@ func (s *Store) editRow(ctx context.Context, id string, e edit) (found bool, err
 	if len(rows) == 0 {
 		return false, err
 	}
-	n, err := change(ctx, s.shards.of(rows[0].ref.home), func(c conn) (int, error) { return e(c, rows) })
+	n, err := s.shards.of(rows[0].ref.home).change(ctx, func(c conn) (int, error) { return e(c, rows) })
 	return n > 0, err
 }
 
 // RetryFailed implements [entity.QueueEditor]. It reads the messages and the late alarms of the kind.
 func (s *Store) RetryFailed(ctx context.Context, kind string) (retried int, _ error) {
 	for _, alarms := range []bool{false, true} {
-		counts, err := askAll(ctx, s.shards, func(ctx context.Context, sh *shard) (int, error) {
+		counts, err := s.shards.askAll(ctx, func(ctx context.Context, sh *shard) (int, error) {
 			return sh.editRows(ctx, retry(1, skipLocked), `kind = ? AND alarm = ? AND attempts > 0 AND created <= {now}`, []byte(kind), alarms)
 		})
 		for _, n := range counts {
@@ -186,13 +186,13 @@ func (sh *shard) editRows(ctx context.Context, e edit, condition string, args ..
 	for {
 		created := last.Created.UnixMicro()
 		args := slices.Concat(args, []any{created, created, []byte(last.ID), statementRows})
-		rows, err := read(ctx, sh, current(func(c conn) ([]queued, error) {
-			return query(c, scanQueued, `SELECT `+queuedColumns+c.fromQueue("by_age", condition)+` ORDER BY created, id LIMIT ?`, args...)
+		rows, err := sh.read(ctx, current(func(c conn) ([]queued, error) {
+			return c.query(scanQueued, `SELECT `+queuedColumns+c.fromQueue("by_age", condition)+` ORDER BY created, id LIMIT ?`, args...)
 		}))
 		if len(rows) == 0 {
 			return changed, err
 		}
-		n, err := change(ctx, sh, func(c conn) (int, error) { return e(c, rows) })
+		n, err := sh.change(ctx, func(c conn) (int, error) { return e(c, rows) })
 		changed += n
 		if err != nil || len(rows) < statementRows {
 			return changed, err

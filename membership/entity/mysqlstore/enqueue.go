@@ -130,7 +130,7 @@ func (s *Store) writeMessages(ctx context.Context, messages []entity.Message) (e
 		return sqlbase.ErrClosed
 	}
 	inserts := s.inserts(messages, !s.engine.vitess())
-	_, err = change(ctx, sh, func(c conn) (struct{}, error) { return struct{}{}, sqlbase.RunInserts(inserts, c.exec) })
+	_, err = sh.change(ctx, func(c conn) (struct{}, error) { return struct{}{}, sqlbase.RunInserts(inserts, c.exec) })
 	return err
 }
 

@@ -26,7 +26,7 @@ type poll struct {
 // returns the earliest of the shards' times.
 func (s *Store) Upcoming(ctx context.Context, q entity.QueueQuery) (list []entity.QueueEntry, now time.Time, err error) {
 	q.Kinds, q.Skip = slices.Clone(q.Kinds), slices.Clone(q.Skip) // a statement may outlive the call
-	polls, err := askLive(ctx, s.shards, reading(func(c conn) (poll, error) { return c.poll(q) }))
+	polls, err := s.shards.askLive(ctx, reading(func(c conn) (poll, error) { return c.poll(q) }))
 	if err != nil {
 		return nil, time.Time{}, wrap("list upcoming rows", err)
 	}
@@ -65,7 +65,7 @@ func (c conn) poll(q entity.QueueQuery) (p poll, err error) {
 		args = append(args, q.Limit)
 	}
 	ofKind := `(SELECT ` + queuedColumns + c.fromQueue("by_due", condition) + ` ORDER BY due LIMIT ?)`
-	p.rows, err = query(c, scanQueued, ofKind+strings.Repeat(` UNION ALL `+ofKind, len(q.Kinds)-1), args...)
+	p.rows, err = c.query(scanQueued, ofKind+strings.Repeat(` UNION ALL `+ofKind, len(q.Kinds)-1), args...)
 	return p, err
 }
 
@@ -79,14 +79,14 @@ func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([
 	if len(byID) == 0 {
 		return nil, nil
 	}
-	lists, err := askLive(ctx, s.shards, func(ctx context.Context, sh *shard) ([]entity.Message, error) {
+	lists, err := s.shards.askLive(ctx, func(ctx context.Context, sh *shard) ([]entity.Message, error) {
 		return sh.reschedule(ctx, byID)
 	})
 	return slices.Concat(lists...), wrap("reschedule", err)
 }
 
 func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.QueueChange) ([]entity.Message, error) {
-	rows, err := read(ctx, sh, func(c conn) ([]queued, error) { return c.locate(slices.Sorted(maps.Keys(changes))...) })
+	rows, err := sh.read(ctx, func(c conn) ([]queued, error) { return c.locate(slices.Sorted(maps.Keys(changes))...) })
 	// Locking a row that another host has leased would delay that host's commit.
 	rows = slices.DeleteFunc(rows, func(q queued) bool { return !sqlbase.Applies(changes[q.ID], &q.Message) })
 	if len(rows) == 0 {
@@ -103,7 +103,7 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 		}
 		return true
 	}
-	return change(ctx, sh, func(c conn) ([]entity.Message, error) {
+	return sh.change(ctx, func(c conn) ([]entity.Message, error) {
 		moved, err := c.moveRows(rows, skipLocked, apply)
 		if err != nil {
 			return nil, err
@@ -114,7 +114,7 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 
 // Kinds implements [entity.LeaseStore].
 func (s *Store) Kinds(ctx context.Context) ([]string, error) {
-	lists, err := askAll(ctx, s.shards, reading(current(conn.kinds)))
+	lists, err := s.shards.askAll(ctx, reading(current(conn.kinds)))
 	if err != nil {
 		return nil, wrap("list kinds", err)
 	}
@@ -127,7 +127,7 @@ func (s *Store) Kinds(ctx context.Context) ([]string, error) {
 func (c conn) kinds() (kinds []string, _ error) {
 	condition, last := `kind >= ?`, ""
 	for {
-		next, err := query(c, sqlbase.ScanValue[string], `SELECT kind`+c.fromQueue("by_due", condition)+` ORDER BY kind LIMIT 1`, []byte(last))
+		next, err := c.query(sqlbase.ScanValue[string], `SELECT kind`+c.fromQueue("by_due", condition)+` ORDER BY kind LIMIT 1`, []byte(last))
 		if len(next) == 0 {
 			return kinds, err
 		}

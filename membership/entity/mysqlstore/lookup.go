@@ -45,7 +45,7 @@ func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 		args = append(args, id)
 	}
 	results := make([]sqlbase.ReadResult, len(args))
-	_, err := query(c, func(rows *sql.Rows, _ *struct{}) error {
+	_, err := c.query(func(rows *sql.Rows, _ *struct{}) error {
 		var id, state, meta sql.RawBytes
 		var version sql.NullInt64
 		var omitted sql.NullBool

@@ -180,8 +180,8 @@ func (s *Store) probe(ctx context.Context, file string) error {
 		sqlbase.IndexFile:    `SELECT pos FROM {queue} FORCE INDEX (by_pos) WHERE kind = x'00' AND pos = -2 AND home = ?`,
 		sqlbase.RequestsFile: `SELECT expires FROM {requests} WHERE home = ?`,
 	}[file]
-	_, err := askAll(ctx, s.shards, reading(func(c conn) ([]int64, error) {
-		return query(c, sqlbase.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
+	_, err := s.shards.askAll(ctx, reading(func(c conn) ([]int64, error) {
+		return c.query(sqlbase.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
 	}))
 	return err
 }

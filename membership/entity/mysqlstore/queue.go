@@ -40,16 +40,16 @@ func (c conn) fromQueue(index, condition string) string {
 
 // locate returns those of the rows that the shard holds. The ID of a message does not tell its shard.
 func (c conn) locate(ids ...string) ([]queued, error) {
-	return locate(c, queuedColumns, ids, scanQueued)
+	return c.locateColumns(queuedColumns, ids, scanQueued)
 }
 
-func locate[T any](c conn, columns string, ids []string, scan func(*sql.Rows, *T) error) (found []T, _ error) {
+func (c conn) locateColumns[T any](columns string, ids []string, scan func(*sql.Rows, *T) error) (found []T, _ error) {
 	for ids := range slices.Chunk(ids, statementRows) {
 		var args []any
 		for _, id := range ids {
 			args = append(args, []byte(id))
 		}
-		rows, err := query(c, scan, `SELECT `+columns+c.fromQueue("PRIMARY", `id IN `+params(len(ids))), args...)
+		rows, err := c.query(scan, `SELECT `+columns+c.fromQueue("PRIMARY", `id IN `+params(len(ids))), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -62,7 +62,7 @@ func locate[T any](c conn, columns string, ids []string, scan func(*sql.Rows, *T
 // been deleted meanwhile.
 func (c conn) loadBodies(rows []queued) (messages []entity.Message, _ error) {
 	refs := slices.DeleteFunc(refsOf(rows), func(r ref) bool { return r.size == 0 })
-	bodies, err := findMap[[]byte](c, queueTable, `body`, refs, noLock)
+	bodies, err := c.findMap[[]byte](queueTable, `body`, refs, noLock)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ type move func(q *queued, now int64) bool
 // moveRows locks rows, of which there must be one, and applies m to their present values. It returns those
 // that m has changed.
 func (c conn) moveRows(rows []queued, mode lockMode, m move) (moved []queued, _ error) {
-	locked, err := find(c, queueTable, queuedColumns, refsOf(rows), mode, scanQueued)
+	locked, err := c.find(queueTable, queuedColumns, refsOf(rows), mode, scanQueued)
 	if err != nil {
 		return nil, err
 	}

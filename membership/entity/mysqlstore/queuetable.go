@@ -52,7 +52,7 @@ func (t shardedQueue) Check(ctx context.Context) (lacks string, err error) {
 }
 
 func (t shardedQueue) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
-	pages, err := askLive(ctx, t.shards, rowsByDue(headerColumns, "by_pos", `kind = ? AND pos = -1`, q))
+	pages, err := t.shards.askLive(ctx, rowsByDue(headerColumns, "by_pos", `kind = ? AND pos = -1`, q))
 	rows, now := merge(pages, sqlbase.ScheduledOrder(q), q.Limit)
 	return rows, now, wrap("list scheduled rows", err)
 }
@@ -66,16 +66,16 @@ func rowsByDue(columns, index, prefix string, q store.ScheduledQuery) operation[
 	}
 	return paging(func(c conn, now int64) ([]store.Row, error) {
 		from := c.fromQueue(index, prefix+` AND due >= ? AND due <= ?`)
-		return query(c, sqlbase.ScanRow, `SELECT `+columns+from+order+` LIMIT ?`,
+		return c.query(sqlbase.ScanRow, `SELECT `+columns+from+order+` LIMIT ?`,
 			[]byte(q.Kind), q.From.UnixMicro(), now+q.Within.Microseconds(), max(q.Limit, 0))
 	})
 }
 
 func (t shardedQueue) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
 	q.Arcs = slices.Clone(q.Arcs) // a statement may outlive the call
-	pages, err := askLive(ctx, t.shards, paging(func(c conn, _ int64) ([]store.Row, error) {
+	pages, err := t.shards.askLive(ctx, paging(func(c conn, _ int64) ([]store.Row, error) {
 		statement, args := c.readyStatement(q)
-		return query(c, sqlbase.ScanRow, statement, args...)
+		return c.query(sqlbase.ScanRow, statement, args...)
 	}))
 	rows, now := merge(pages, sqlbase.ReadyOrder, math.MaxInt)
 	return q.Select(rows), now, wrap("list ready rows", err)
@@ -106,9 +106,9 @@ func (c conn) readyStatement(q store.ReadyQuery) (statement string, args []any) 
 }
 
 func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, time.Time, error) {
-	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
+	pages, err := t.shards.askLive(ctx, paging(func(c conn, now int64) ([]store.Row, error) {
 		statement, args := c.heldStatement(q, now)
-		return query(c, sqlbase.ScanRow, statement, args...)
+		return c.query(sqlbase.ScanRow, statement, args...)
 	}))
 	rows, now := merge(pages, sqlbase.CreatedOrder, math.MaxInt)
 	return rows, now, wrap("list held rows", err)
@@ -179,15 +179,15 @@ func (t shardedQueue) Change(ctx context.Context, changes []store.Change) ([]sto
 	}
 	ids := slices.Sorted(maps.Keys(byID))
 	unmatched := func(r store.Row) bool { return !sqlbase.Matches(byID[r.ID], &r) }
-	lists, err := askLive(ctx, t.shards, func(ctx context.Context, sh *shard) ([]store.Row, error) {
-		rows, err := read(ctx, sh, func(c conn) ([]store.Row, error) { return locate(c, headerColumns, ids, sqlbase.ScanRow) })
+	lists, err := t.shards.askLive(ctx, func(ctx context.Context, sh *shard) ([]store.Row, error) {
+		rows, err := sh.read(ctx, func(c conn) ([]store.Row, error) { return c.locateColumns(headerColumns, ids, sqlbase.ScanRow) })
 		// Locking a row that another host has leased would delay that host's commit.
 		rows = slices.DeleteFunc(rows, unmatched)
 		if len(rows) == 0 {
 			return nil, err
 		}
-		return change(ctx, sh, func(c conn) ([]store.Row, error) {
-			locked, err := find(c, queueTable, headerColumns, rowRefs(rows), skipLocked, sqlbase.ScanRow)
+		return sh.change(ctx, func(c conn) ([]store.Row, error) {
+			locked, err := c.find(queueTable, headerColumns, rowRefs(rows), skipLocked, sqlbase.ScanRow)
 			if err != nil {
 				return nil, err
 			}
@@ -237,7 +237,7 @@ func rowRefs(rows []store.Row) (refs []ref) {
 // withBodies returns the rows with the wanted bodies. It omits a row that has been deleted meanwhile.
 func (c conn) withBodies(rows []store.Row, wanted func(id string) bool) (found []store.Row, _ error) {
 	refs := slices.DeleteFunc(rowRefs(rows), func(r ref) bool { return r.size == 0 || !wanted(r.id) })
-	bodies, err := findMap[[]byte](c, queueTable, `body`, refs, noLock)
+	bodies, err := c.findMap[[]byte](queueTable, `body`, refs, noLock)
 	if err != nil {
 		return nil, err
 	}
@@ -253,17 +253,17 @@ func (c conn) withBodies(rows []store.Row, wanted func(id string) bool) (found [
 // oldestRows returns an operation that reads the first messages, and as many late alarms.
 func oldestRows(columns, kind string, limit int) operation[rowPage] {
 	return paging(func(c conn, now int64) ([]store.Row, error) {
-		messages, err := query(c, sqlbase.ScanRow, c.oldest(columns), []byte(kind), false, now, limit)
+		messages, err := c.query(sqlbase.ScanRow, c.oldest(columns), []byte(kind), false, now, limit)
 		if err != nil {
 			return nil, err
 		}
-		alarms, err := query(c, sqlbase.ScanRow, c.oldest(columns), []byte(kind), true, now, limit)
+		alarms, err := c.query(sqlbase.ScanRow, c.oldest(columns), []byte(kind), true, now, limit)
 		return append(messages, alarms...), err
 	})
 }
 
 func (t shardedQueue) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	pages, err := askAll(ctx, t.shards, oldestRows(errorColumns, kind, max(limit, 0)))
+	pages, err := t.shards.askAll(ctx, oldestRows(errorColumns, kind, max(limit, 0)))
 	if err != nil {
 		return nil, wrap("pending", err)
 	}
@@ -276,21 +276,21 @@ func (t shardedQueue) Window(ctx context.Context, q store.WindowQuery) ([]store.
 	if q.Errors {
 		columns = errorColumns
 	}
-	pages, err := askAll(ctx, t.shards, rowsByDue(columns, "by_due", `kind = ?`, q.ScheduledQuery))
+	pages, err := t.shards.askAll(ctx, rowsByDue(columns, "by_due", `kind = ?`, q.ScheduledQuery))
 	rows, now := merge(pages, sqlbase.ScheduledOrder(q.ScheduledQuery), q.Limit)
 	return rows, now, wrap("list rows", err)
 }
 
 // Complete keeps the order of the headers.
 func (t shardedQueue) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
-	rows, err := read(ctx, t.shards.all()[0], func(c conn) ([]store.Row, error) {
+	rows, err := t.shards.all()[0].read(ctx, func(c conn) ([]store.Row, error) {
 		return c.withBodies(headers, func(string) bool { return true })
 	})
 	return rows, wrap("read rows", err)
 }
 
 func (t shardedQueue) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
-	pages, err := askAll(ctx, t.shards, oldestRows(tallyColumns, kind, sqlbase.MaxCount))
+	pages, err := t.shards.askAll(ctx, oldestRows(tallyColumns, kind, sqlbase.MaxCount))
 	for _, p := range pages {
 		for _, r := range p.rows {
 			b.Add(store.Decode(r), 1, p.now)
@@ -304,6 +304,6 @@ func (t shardedQueue) Find(ctx context.Context, ids []string) ([]store.Row, erro
 		return nil, wrap("find rows", err)
 	}
 	ids = slices.Clone(ids) // a statement may outlive the call
-	lists, err := askAll(ctx, t.shards, reading(func(c conn) ([]store.Row, error) { return locate(c, errorColumns, ids, sqlbase.ScanRow) }))
+	lists, err := t.shards.askAll(ctx, reading(func(c conn) ([]store.Row, error) { return c.locateColumns(errorColumns, ids, sqlbase.ScanRow) }))
 	return slices.Concat(lists...), wrap("find rows", err)
 }

@@ -30,8 +30,8 @@ func (t shardedRequests) Read(ctx context.Context, q store.RequestQuery) ([]stor
 		return nil, wrap("read request IDs", err)
 	}
 	scan := func(rows *sql.Rows, r *store.Request) error { return sqlbase.ScanRequest(rows, r) }
-	rows, err := read(sqlbase.InGroup(ctx, sqlbase.RequestsGroup), sh, current(func(c conn) ([]store.Request, error) {
-		return query(c, scan, statement, q.MaxResult, sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit)
+	rows, err := sh.read(sqlbase.InGroup(ctx, sqlbase.RequestsGroup), current(func(c conn) ([]store.Request, error) {
+		return c.query(scan, statement, q.MaxResult, sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit)
 	}))
 	return rows, wrap("read request IDs", err)
 }
@@ -42,7 +42,7 @@ func (t shardedRequests) Write(ctx context.Context, kind, key string, rows []sto
 		return wrap("write request IDs", err)
 	}
 	values := appendRequests(nil, sqlbase.RowID(kind, key), rows)
-	_, err = change(ctx, sh, func(c conn) (struct{}, error) {
+	_, err = sh.change(ctx, func(c conn) (struct{}, error) {
 		return struct{}{}, c.insert(requestsTable, values, requestsTable.replace)
 	})
 	return wrap("write request IDs", err)
@@ -55,23 +55,23 @@ func (t shardedRequests) Erase(ctx context.Context, kind, key string, e store.Er
 	if err != nil {
 		return wrap("erase replies", err)
 	}
-	_, err = change(ctx, sh, func(c conn) (int, error) {
+	_, err = sh.change(ctx, func(c conn) (int, error) {
 		return c.exec(statement, sqlbase.RowID(kind, key), e.First, e.Last, int64(e.LastMoved), e.MaxResult)
 	})
 	return wrap("erase replies", err)
 }
 
 func (t shardedRequests) Expire(ctx context.Context, before store.AlarmTime) (deleted int, _ error) {
-	counts, err := askAll(ctx, t.shards, func(ctx context.Context, sh *shard) (int, error) {
+	counts, err := t.shards.askAll(ctx, func(ctx context.Context, sh *shard) (int, error) {
 		// A search that took locks could lock the gaps into which commits insert.
 		statement := `SELECT name, home FROM {requests} FORCE INDEX (by_expiry) WHERE expires < ?` + sh.within(requestsTable) + ` ORDER BY expires LIMIT ?`
-		expired, err := read(ctx, sh, func(c conn) ([]ref, error) {
-			return query(c, scanRequestRef, statement, int64(before), store.MaxRequestRows)
+		expired, err := sh.read(ctx, func(c conn) ([]ref, error) {
+			return c.query(scanRequestRef, statement, int64(before), store.MaxRequestRows)
 		})
 		if len(expired) == 0 {
 			return 0, err
 		}
-		return change(ctx, sh, func(c conn) (int, error) { return c.removeRequests(expired, before) })
+		return sh.change(ctx, func(c conn) (int, error) { return c.removeRequests(expired, before) })
 	})
 	for _, n := range counts {
 		deleted += n
@@ -82,7 +82,7 @@ func (t shardedRequests) Expire(ctx context.Context, before store.AlarmTime) (de
 // removeRequests deletes the rows that are not locked, unless a commit has renewed them.
 func (c conn) removeRequests(refs []ref, before store.AlarmTime) (int, error) {
 	condition, args := whereExpired(refs, before)
-	locked, err := query(c, scanRequestRef, `SELECT name, home FROM {requests} FORCE INDEX (PRIMARY)`+condition+string(skipLocked), args...)
+	locked, err := c.query(scanRequestRef, `SELECT name, home FROM {requests} FORCE INDEX (PRIMARY)`+condition+string(skipLocked), args...)
 	if len(locked) == 0 {
 		return 0, err
 	}

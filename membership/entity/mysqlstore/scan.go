@@ -14,8 +14,8 @@ import (
 // Scan implements [entity.Scanner]. One page examines at most 2,000 keys of one shard, and ends at 4 MiB.
 func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
 	w := walk{table: statesTable, kindID: kindID(kind), cursor: cursor, limit: limit, size: `size`}
-	page, next, err = readPage(ctx, s, w, func(c conn, refs []ref) ([]entity.Entry, error) {
-		return find(c, statesTable, `{key}, state`, refs, noLock, func(rows *sql.Rows, e *entity.Entry) error {
+	page, next, err = s.readPage(ctx, w, func(c conn, refs []ref) ([]entity.Entry, error) {
+		return c.find(statesTable, `{key}, state`, refs, noLock, func(rows *sql.Rows, e *entity.Entry) error {
 			return rows.Scan(&e.Key, &e.State)
 		})
 	})
@@ -32,14 +32,14 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	}
 	withDocuments, err := s.hasDocuments(ctx)
 	if err == nil {
-		purged, err = change(ctx, sh, func(c conn) (int, error) { return c.purge(deleted, age, withDocuments) })
+		purged, err = sh.change(ctx, func(c conn) (int, error) { return c.purge(deleted, age, withDocuments) })
 	}
 	return purged, next, wrap("purge", err)
 }
 
 func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, error) {
 	// A version that is ahead of the clock would not grow if the key were created again.
-	ages, err := findMap[sql.NullInt64](c, statesTable, `{now} - GREATEST(deleted, version)`, deleted, skipLocked)
+	ages, err := c.findMap[sql.NullInt64](statesTable, `{now} - GREATEST(deleted, version)`, deleted, skipLocked)
 	if err != nil {
 		return 0, err
 	}
@@ -49,7 +49,7 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 			alarms = append(alarms, alarmRef(id))
 		}
 	}
-	scheduled, err := findMap[bool](c, queueTable, `alarm`, alarms, noLock)
+	scheduled, err := c.findMap[bool](queueTable, `alarm`, alarms, noLock)
 	if err != nil {
 		return 0, err
 	}
@@ -84,10 +84,10 @@ type walk struct {
 }
 
 // readPage returns the result of load for the rows of the next page.
-func readPage[T any](ctx context.Context, s *Store, w walk, load func(conn, []ref) ([]T, error)) (page []T, next string, err error) {
+func (s *Store) readPage[T any](ctx context.Context, w walk, load func(conn, []ref) ([]T, error)) (page []T, next string, err error) {
 	sh, refs, next, err := s.advance(ctx, w)
 	if err == nil && len(refs) > 0 {
-		page, err = read(ctx, sh, current(func(c conn) ([]T, error) { return load(c, refs) }))
+		page, err = sh.read(ctx, current(func(c conn) ([]T, error) { return load(c, refs) }))
 	}
 	if err != nil {
 		return nil, "", err
@@ -114,7 +114,7 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 	statement := `SELECT id, ` + w.size + ` FROM ` + w.table.name + ` ` + source + ` id > ?` + sh.within(w.table) + ` ORDER BY id LIMIT ?`
 	args = append(args, blob(after), limit)
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.size) }
-	rows, err := read(ctx, sh, current(func(c conn) ([]row, error) { return query(c, scan, statement, args...) }))
+	rows, err := sh.read(ctx, current(func(c conn) ([]row, error) { return c.query(scan, statement, args...) }))
 	if err != nil {
 		return nil, nil, "", sh.blame(err)
 	}

@@ -63,7 +63,7 @@ func (sh *shard) down() error {
 func (sh *shard) probe() {
 	ctx, cancel := context.WithTimeout(context.Background(), backgroundLimit)
 	defer cancel()
-	if _, err := read(ctx, sh, func(c conn) (int64, error) { return c.now(sh.first) }); err == nil {
+	if _, err := sh.read(ctx, func(c conn) (int64, error) { return c.now(sh.first) }); err == nil {
 		sh.fault.Store(nil)
 	}
 	time.AfterFunc(probePause, func() { sh.probing.Store(false) })
@@ -148,7 +148,7 @@ func (m *shardMap) survey() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	_, _ = askLive(ctx, m, reading(func(c conn) (int64, error) { return c.now(c.shard.first) }))
+	_, _ = m.askLive(ctx, reading(func(c conn) (int64, error) { return c.now(c.shard.first) }))
 	time.AfterFunc(surveyPause, func() { m.surveying.Store(false) })
 }
 
@@ -193,7 +193,7 @@ func (m *shardMap) route(kind, key string) (*shard, error) {
 }
 
 // askAll runs op on all shards, and fails if one does.
-func askAll[T any](ctx context.Context, m *shardMap, op operation[T]) ([]T, error) {
+func (m *shardMap) askAll[T any](ctx context.Context, op operation[T]) ([]T, error) {
 	shards := m.all()
 	results, errs := askEach(ctx, shards, op)
 	for i, err := range errs {
@@ -205,7 +205,7 @@ func askAll[T any](ctx context.Context, m *shardMap, op operation[T]) ([]T, erro
 }
 
 // askLive returns the results of the shards that work, and fails only if none does. The others count as down.
-func askLive[T any](ctx context.Context, m *shardMap, op operation[T]) (live []T, _ error) {
+func (m *shardMap) askLive[T any](ctx context.Context, op operation[T]) (live []T, _ error) {
 	shards := m.all()
 	limited := ctx
 	if deadline, ok := ctx.Deadline(); ok && len(shards) > 1 { // a silent shard must leave time to return the rest

@@ -40,7 +40,7 @@ func TestPollsOmitOnlyAShardThatIsDown(t *testing.T) {
 				began = time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), 80*time.Second)
 				defer cancel()
-				got, err := askLive(ctx, m, func(ctx context.Context, sh *shard) (string, error) {
+				got, err := m.askLive(ctx, func(ctx context.Context, sh *shard) (string, error) {
 					select {
 					case <-time.After(delays[sh.name]):
 						return sh.name, nil

@@ -138,8 +138,8 @@ func (s *Store) storageEngine(ctx context.Context, db *sqlbase.DB, t table) (str
 
 // exists reports whether every shard has a table. It fails if the table has other columns.
 func (s *Store) exists(ctx context.Context, t table) (bool, error) {
-	_, err := askAll(ctx, s.shards, reading(func(c conn) ([]struct{}, error) {
-		return find(c, t, t.columns, []ref{c.shard.unusedRef()}, noLock, func(*sql.Rows, *struct{}) error { return nil })
+	_, err := s.shards.askAll(ctx, reading(func(c conn) ([]struct{}, error) {
+		return c.find(t, t.columns, []ref{c.shard.unusedRef()}, noLock, func(*sql.Rows, *struct{}) error { return nil })
 	}))
 	switch {
 	case err != nil && s.engine.vitess() && strings.Contains(err.Error(), s.engine.config.Table+t.suffix+" not found"):
@@ -156,7 +156,7 @@ func (s *Store) tryWrites(ctx context.Context, tables []table) error {
 	// The first shard of a two-phase commit is not prepared, so a second attempt starts with another.
 	for first := range min(len(shards), 2) {
 		order := slices.Concat(shards[first:], shards[:first])
-		_, err := change(ctx, order[0], func(c conn) (struct{}, error) {
+		_, err := order[0].change(ctx, func(c conn) (struct{}, error) {
 			for _, sh := range order {
 				for _, t := range tables {
 					if err := c.tryWrite(t, sh.unusedRef()); err != nil {
@@ -185,7 +185,7 @@ func (c conn) tryWrite(t table, r ref) error {
 	if err := c.insert(t, rows, t.replace); err != nil {
 		return err
 	}
-	if _, err := findMap[int](c, t, `size`, []ref{r}, skipLocked); err != nil {
+	if _, err := c.findMap[int](t, `size`, []ref{r}, skipLocked); err != nil {
 		return err
 	}
 	_, err := c.remove(t, []ref{r})

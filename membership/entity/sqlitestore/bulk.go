@@ -39,7 +39,7 @@ func (s *Store) ReadRecords(ctx context.Context, cursor string) (page []entity.S
 	case exists:
 		query = s.sql.readWithDocuments
 	}
-	page, next, err = readPage(ctx, s, query, cursor, func(rows *sql.Rows, rowid *int64, r *entity.StoredRecord) (int, error) {
+	page, next, err = s.readPage(ctx, query, cursor, func(rows *sql.Rows, rowid *int64, r *entity.StoredRecord) (int, error) {
 		var deleted sql.NullInt64
 		err := rows.Scan(rowid, &r.Kind, &r.Key, &r.Version, &r.State, &r.Meta, &deleted, &r.Document)
 		if deleted.Valid {
@@ -52,7 +52,7 @@ func (s *Store) ReadRecords(ctx context.Context, cursor string) (page []entity.S
 
 // ReadQueue implements [entity.BulkStore].
 func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
-	page, next, err = readPage(ctx, s, s.sql.readQueue, cursor, func(rows *sql.Rows, rowid *int64, m *entity.Message) (int, error) {
+	page, next, err = s.readPage(ctx, s.sql.readQueue, cursor, func(rows *sql.Rows, rowid *int64, m *entity.Message) (int, error) {
 		var created, due int64
 		err := rows.Scan(rowid, &m.Kind, &m.ID, &m.Key, &m.Method, &m.Body, &created, &due, &m.Attempts)
 		m.Created, m.Due = time.UnixMicro(created), time.UnixMicro(due)
@@ -62,7 +62,7 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 }
 
 // readPage returns the rows of a query that follow the rowid in cursor. Scan returns the size of its row.
-func readPage[T any](ctx context.Context, s *Store, query, cursor string,
+func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 	scan func(rows *sql.Rows, rowid *int64, row *T) (int, error),
 ) (page []T, next string, err error) {
 	after := int64(math.MinInt64)

@@ -72,7 +72,7 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}
 	for {
-		found, err := query(ctx, s, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
+		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
 		if err != nil || len(found) == 0 {
 			return changed, err
 		}

@@ -49,7 +49,7 @@ func (s *Store) Upcoming(ctx context.Context, q entity.QueueQuery) (list []entit
 	now := now()
 	args := []any{kinds, q.From.UnixMicro(), now + q.Within.Microseconds(), jsonArray(skip), max(q.Limit, 0), jsonArray(spans)}
 	large := len(q.Skip) > 0 || q.Limit > 1
-	list, err = query(ctx, s, s.sql.upcoming, args, large, func(rows *sql.Rows, e *entity.QueueEntry) error {
+	list, err = s.query(ctx, s.sql.upcoming, args, large, func(rows *sql.Rows, e *entity.QueueEntry) error {
 		var kind, key []byte
 		var due int64
 		err := rows.Scan(&e.ID, &kind, &key, &e.Alarm, &e.Size, &due, &e.Attempts)
@@ -105,13 +105,13 @@ func reschedule(stmt *sql.Stmt, c entity.QueueChange, now int64) (entity.Message
 
 // Kinds implements [entity.LeaseStore].
 func (s *Store) Kinds(ctx context.Context) ([]string, error) {
-	kinds, err := query(ctx, s, s.sql.kinds, nil, false, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
+	kinds, err := s.query(ctx, s.sql.kinds, nil, false, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
 	return kinds, wrap("list kinds", err)
 }
 
 // query runs a statement that only reads, and returns the result of scan for each of its rows. Large
 // reports that its intermediate results may outgrow the cache.
-func query[T any](ctx context.Context, s *Store, statement string, args []any, large bool, scan func(*sql.Rows, *T) error) (list []T, err error) {
+func (s *Store) query[T any](ctx context.Context, statement string, args []any, large bool, scan func(*sql.Rows, *T) error) (list []T, err error) {
 	err = s.read(ctx, func(conn *sql.Conn) error {
 		if large {
 			restore, err := useMemoryTemp(conn)

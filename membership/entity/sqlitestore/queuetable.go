@@ -100,7 +100,7 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 	}
 	now := now()
 	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0)}
-	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list scheduled rows", err)
 }
 
@@ -111,7 +111,7 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	}
 	arcs, _ := json.Marshal(q.Arcs) // integers cannot fail
 	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), q.ArcLimit()}
-	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
 	slices.SortStableFunc(rows, sqlbase.ReadyOrder)
 	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
 }
@@ -126,7 +126,7 @@ func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, t
 		[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(),
 		q.Unleased, now - store.SendDelay.Microseconds(), sqlbase.HexList(q.Keys),
 	}
-	rows, err := query(ctx, t.Store, t.sql.held, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.held, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list held rows", err)
 }
 
@@ -172,7 +172,7 @@ func changeRow(stmt *sql.Stmt, c *store.Change, now int64) (changed []store.Row,
 }
 
 func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	rows, err := query(ctx, t.Store, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, sqlbase.ScanRow)
 	return rows, wrap("pending", err)
 }
 
@@ -183,19 +183,19 @@ func (t queueTable) Window(ctx context.Context, q store.WindowQuery) ([]store.Ro
 	}
 	now := now()
 	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0), q.Errors}
-	rows, err := query(ctx, t.Store, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list rows", err)
 }
 
 func (t queueTable) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
 	list, _ := json.Marshal(sqlbase.IDs(headers)) // strings cannot fail
-	rows, err := query(ctx, t.Store, t.sql.complete, []any{string(list)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.complete, []any{string(list)}, true, sqlbase.ScanRow)
 	return rows, wrap("read rows", err)
 }
 
 func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
 	now := time.UnixMicro(now())
-	rows, err := query(ctx, t.Store, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, false, sqlbase.ScanRow)
 	for _, r := range rows {
 		b.Add(store.Decode(r), 1, now)
 	}
@@ -207,6 +207,6 @@ func (t queueTable) Find(ctx context.Context, ids []string) ([]store.Row, error)
 		return nil, wrap("find rows", err)
 	}
 	list, _ := json.Marshal(ids) // strings cannot fail
-	rows, err := query(ctx, t.Store, t.sql.find, []any{string(list)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.find, []any{string(list)}, true, sqlbase.ScanRow)
 	return rows, wrap("find rows", err)
 }

@@ -32,7 +32,7 @@ func (t requestTable) Exists() bool { return t.schema.Current().Requests }
 func (t requestTable) Read(ctx context.Context, q store.RequestQuery) ([]store.Request, error) {
 	args := []any{sqlbase.RowID(q.Kind, q.Key), q.First, q.Last, q.Limit, q.MaxResult}
 	scan := func(rows *sql.Rows, r *store.Request) error { return sqlbase.ScanRequest(rows, r) }
-	rows, err := query(ctx, t.Store, t.sql.readRequests, args, false, scan)
+	rows, err := t.Store.query(ctx, t.sql.readRequests, args, false, scan)
 	return rows, wrap("read request IDs", err)
 }
 

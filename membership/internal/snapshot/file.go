@@ -91,7 +91,7 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 // ParseFile would reject the header itself.
 func declaredLen(header []byte) int64 {
 	_, _, err := ParseFile(header)
-	if damage := (*DamageError)(nil); !errors.As(err, &damage) || damage.Offset < headerLen {
+	if damage, ok := errors.AsType[*DamageError](err); !ok || damage.Offset < headerLen {
 		return 0
 	}
 	return int64(min(binary.BigEndian.Uint64(header[20:]), 1<<62))

@@ -108,9 +108,7 @@ func (f Format) withTime() (Format, error) {
 	bad := func(err error) (Format, error) {
 		return Format{}, &SpecError{What: "time field", Spec: f.time, Err: err}
 	}
-	if i := strings.LastIndexByte(f.time, ':'); i > 0 && timeSuffix(f.time[i+1:]) {
-		name, suffix := f.time[:i], f.time[i+1:]
-
+	if name, suffix, ok := strings.CutLast(f.time, ":"); ok && name != "" && timeSuffix(suffix) {
 		// A name such as .:s is valid only as a whole, so it has no unit.
 		whole := timeUnits[suffix] != 0 && f.checkField("time", name) != nil && f.checkField("time", f.time) == nil
 		if !whole {

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/accesslog"
 )
@@ -158,7 +158,7 @@ func (p *params) done() error {
 // newGenerator returns the named generator, or nil if there is none.
 func newGenerator(name, arg string) (*generator, error) {
 	makers := map[string]func(*params) *generator{
-		"uniform": uniform, "seq": sequence, "uuid": uuid, "zipf": zipfKeys, "hotspot": hotspot, "accesslog": accessLog,
+		"uniform": uniform, "seq": sequence, "uuid": uuidKeys, "zipf": zipfKeys, "hotspot": hotspot, "accesslog": accessLog,
 	}
 	maker, ok := makers[name]
 	if !ok {
@@ -209,24 +209,18 @@ func sequence(p *params) *generator {
 	}}
 }
 
-// uuid generates random (version 4) UUIDs.
-func uuid(p *params) *generator {
+// uuidKeys generates random (version 4) UUIDs.
+func uuidKeys(p *params) *generator {
 	n := count(p)
 	return &generator{n: n, distinct: float64(n), length: 36, next: func(r *rng, _ int64, dst []byte) []byte {
-		var raw [16]byte
+		var raw uuid.UUID
 		hi, lo := r.pcg.Uint64(), r.pcg.Uint64()
 		for i := range 8 {
 			raw[i], raw[8+i] = byte(hi>>(8*i)), byte(lo>>(8*i))
 		}
 		raw[6] = raw[6]&0x0f | 0x40
 		raw[8] = raw[8]&0x3f | 0x80
-		for i, end := range [...]int{4, 6, 8, 10, 16} {
-			if i > 0 {
-				dst = append(dst, '-')
-			}
-			start := [...]int{0, 4, 6, 8, 10}[i]
-			dst = hex.AppendEncode(dst, raw[start:end])
-		}
+		dst, _ = raw.AppendText(dst) // cannot fail
 		return dst
 	}}
 }

@@ -263,7 +263,7 @@ func (p *parser) next(dec *json.Decoder) int {
 func decodeStrict(dec *json.Decoder, v any) error {
 	dec.DisallowUnknownFields()
 	err := dec.Decode(v)
-	if kind := new(json.UnmarshalTypeError); errors.As(err, &kind) {
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if kind.Type.Kind() == reflect.Uint64 { // such fields are quoted, so that tools do not round them
 			return fmt.Errorf("field %q: want a uint64 in a string, not %s", kind.Field, kind.Value)
 		}

@@ -116,7 +116,7 @@ func (s *Sender) runLane(to string, lane int) {
 		}
 		body = protocol.AppendBatch(slices.Grow(body[:0], shipment.Size), shipment.Batch)
 		began := time.Now()
-		reply, _ := deliver[protocol.HandoffReply](s, to, protocol.HandoffEvent, body)
+		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
 		refused, more := s.table.Unseal(&shipment, reply)
@@ -140,7 +140,7 @@ func (s *Sender) runLane(to string, lane int) {
 // taken it, so the only safe step is to repeat it to the same receiver. The reply is empty if no attempt
 // was delivered, or if the receiver is gone. In the second case the receiver may have taken it, which
 // inDoubt reports.
-func deliver[Rep any](s *Sender, to, event string, body any) (_ Rep, inDoubt bool) {
+func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bool) {
 	var none Rep
 	var backoff flow.Backoff
 	timeout := 5 * time.Second

@@ -66,7 +66,7 @@ func (w *witness) handleMark(ctx context.Context, from genserver.From, mark stri
 func (w *witness) findWriter(ctx context.Context, preferred string) string {
 	peers := w.sample(preferred)
 	writes := func(ctx context.Context, id string) bool {
-		ok, err := ask[bool](ctx, w, id, protocol.ProbeEvent, struct{}{})
+		ok, err := w.ask[bool](ctx, id, protocol.ProbeEvent, struct{}{})
 		return err == nil && ok
 	}
 	if len(peers) > 0 && peers[0] == preferred {
@@ -153,7 +153,7 @@ func (w *witness) sample(first string) []string {
 }
 
 // ask calls the host server on another node.
-func ask[Rep any](ctx context.Context, w *witness, id, event string, req any) (Rep, error) {
+func (w *witness) ask[Rep any](ctx context.Context, id, event string, req any) (Rep, error) {
 	return genserver.Call[Rep](ctx, w.router.Cluster().Kernel(), protocol.HostServer(w.router.Kind())+"@"+id, event, req)
 }
 

@@ -38,12 +38,12 @@ func (c *call) runNested(ctx context.Context) ([]byte, error) {
 	deadline, bounded := ctx.Deadline()
 	spread := time.Until(deadline) / 10
 	if !bounded || spread <= 0 {
-		return run[[]byte](ctx, c)
+		return c.run[[]byte](ctx)
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-random.N(spread)))
 	defer cancel()
 	c.exceeded = "the calling handler is near its deadline or Kind.Timeout, as when two handlers read each other's keys"
-	return run[[]byte](ctx, c)
+	return c.run[[]byte](ctx)
 }
 
 // attemptLimit returns the timeout to add to an attempt at a host, or 0 for none.

@@ -55,8 +55,7 @@ func swapAll(b *Batcher, keys []string, size int, interval time.Duration) []erro
 	errs := make([]error, len(keys))
 	for i, key := range keys {
 		wg.Go(func() { _, errs[i] = b.Swap(context.Background(), "kind", key, 1, make([]byte, size)) })
-		<-time.After(interval)
-		synctest.Wait()
+		synctest.Sleep(interval)
 	}
 	wg.Wait()
 	return errs

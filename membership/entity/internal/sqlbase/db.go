@@ -129,7 +129,7 @@ type Work[T any] func(context.Context, *Session) (T, error)
 // Read runs work, which must be safe to repeat.
 func Read[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
 	needed := []semaphore{db.slots.general, db.slots.all}
-	return withSlot(ctx, db, needed, func(p *permit) (T, error) { return readInSlot(ctx, db, p, work) })
+	return db.withSlot(ctx, needed, func(p *permit) (T, error) { return db.readInSlot(ctx, p, work) })
 }
 
 // Inspect is like Read for a query about the statements that occupy the slots, so it needs none. A store
@@ -137,13 +137,13 @@ func Read[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
 func Inspect[T any](db *DB, work Work[T]) (T, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), db.StatementLimit())
 	defer cancel()
-	return readInSlot(ctx, db, new(permit), work)
+	return db.readInSlot(ctx, new(permit), work)
 }
 
 // readInSlot is like Read for a caller that holds a permit.
-func readInSlot[T any](ctx context.Context, db *DB, p *permit, work Work[T]) (T, error) {
+func (db *DB) readInSlot[T any](ctx context.Context, p *permit, work Work[T]) (T, error) {
 	return Use(ctx, db.Pool, func(ctx context.Context, conn *sql.Conn) (T, error) {
-		return runAndRelease(ctx, db.session(conn), p, work)
+		return db.session(conn).runAndRelease(ctx, p, work)
 	})
 }
 
@@ -154,10 +154,10 @@ func Change[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
 		if err != nil {
 			return result, err
 		}
-		return runAndRelease(ctx, db.session(conn), p, work)
+		return db.session(conn).runAndRelease(ctx, p, work)
 	}
 	needed := []semaphore{db.slots.changes, db.slots.general, db.slots.all}
-	return withSlot(ctx, db, needed, func(p *permit) (T, error) {
+	return db.withSlot(ctx, needed, func(p *permit) (T, error) {
 		result, err := attempt(p)
 		if db.classes.Misdirected(err) {
 			db.Sweep(err)

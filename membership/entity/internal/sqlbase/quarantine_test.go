@@ -150,7 +150,7 @@ func TestAbandonedStatementsKeepTheirSlots(t *testing.T) {
 		var err error
 		for range 1000 {
 			ctx, cancel := context.WithTimeout(InGroup(t.Context(), "group"), LockWait/100)
-			_, err = withSlot(ctx, db, []semaphore{db.slots.all}, func(p *permit) (int, error) { return linger(ctx, p, wait) })
+			_, err = db.withSlot(ctx, []semaphore{db.slots.all}, func(p *permit) (int, error) { return p.linger(ctx, wait) })
 			cancel()
 		}
 		if got, most := sent.Load(), int64(cap(db.slots.all)+10); got > most {

@@ -186,7 +186,7 @@ func (r *Reader) send(b *readBatch, wait time.Duration) {
 	stall := time.AfterFunc(readStall, func() { close(b.stalled) })
 	defer stall.Stop()
 	// After a failure, the statement of each read reports the error.
-	b.results, _ = readInSlot(ctx, r.db, p, func(ctx context.Context, s *Session) ([]ReadResult, error) {
+	b.results, _ = r.db.readInSlot(ctx, p, func(ctx context.Context, s *Session) ([]ReadResult, error) {
 		return r.lookup.Many(ctx, s, b.ids)
 	})
 	close(b.done)
@@ -215,7 +215,7 @@ func (r *Reader) readInSlot(ctx context.Context, p *permit, id []byte) (entity.R
 	defer p.release()
 	var record entity.Record
 	err := Repeat(ctx, r.db.repeatable, func() (err error) {
-		record, err = readInSlot(ctx, r.db, p, func(ctx context.Context, s *Session) (entity.Record, error) {
+		record, err = r.db.readInSlot(ctx, p, func(ctx context.Context, s *Session) (entity.Record, error) {
 			return r.lookup.One(ctx, s, id)
 		})
 		return err

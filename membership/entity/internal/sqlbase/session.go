@@ -56,7 +56,7 @@ func (s *Session) Spoil() { s.broken = true }
 
 // runAndRelease runs work on s, and releases s. It returns early if ctx ends, and work may then
 // still be running.
-func runAndRelease[T any](ctx context.Context, s *Session, p *permit, work Work[T]) (T, error) {
+func (s *Session) runAndRelease[T any](ctx context.Context, p *permit, work Work[T]) (T, error) {
 	s.caller = ctx
 	run := func(ctx context.Context) (result T, err error) {
 		defer s.release()
@@ -74,7 +74,7 @@ func runAndRelease[T any](ctx context.Context, s *Session, p *permit, work Work[
 	// On MySQL, a canceled statement lingers: the server keeps waiting for its lock. The statement
 	// therefore keeps its permit after the caller has left, and still counts toward MaxConns.
 	if s.DB.classes.Lingers {
-		return linger(ctx, p, run)
+		return p.linger(ctx, run)
 	}
 	ignoreLateResult := func(T) {} // run releases the connection itself
 	return Await(ctx, s.DB.Pool, ignoreLateResult, func() (T, error) { return run(ctx) })

@@ -119,7 +119,7 @@ func (db *DB) admit(ctx context.Context, met *LockError, semaphores []semaphore)
 }
 
 // withSlot calls f with a permit, until its error is neither transient nor that of a lock.
-func withSlot[T any](ctx context.Context, db *DB, semaphores []semaphore, f func(*permit) (T, error)) (result T, err error) {
+func (db *DB) withSlot[T any](ctx context.Context, semaphores []semaphore, f func(*permit) (T, error)) (result T, err error) {
 	var met *LockError
 	err = Repeat(ctx, db.repeatable, func() error {
 		p, err := db.admit(ctx, met, semaphores)
@@ -145,7 +145,7 @@ const lingerLimit = LockWait * 3 / 2
 // linger returns the result of f, or an error as soon as ctx ends. F then keeps its connection and p until
 // it has run for lingerLimit. If it closed the connection, the server would keep the session, and callers
 // with short deadlines could open any number of them.
-func linger[T any](ctx context.Context, p *permit, f func(context.Context) (T, error)) (T, error) {
+func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
 	began := time.Now()
 	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	if ctx.Err() != nil {

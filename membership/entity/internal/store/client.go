@@ -44,15 +44,15 @@ func NewClient(b Backend) *Client {
 // Read gives up shortly before the deadline of ctx. The caller then learns that the store has failed
 // and that nothing was written, whereas its own timeout would leave the outcome unknown.
 func (c *Client) Read(ctx context.Context, key string) (Record, error) {
-	return read(ctx, c, key, Backend.Fetch)
+	return c.read(ctx, key, Backend.Fetch)
 }
 
 // ReadVersion is like [Client.Read] for only the version.
 func (c *Client) ReadVersion(ctx context.Context, key string) (uint64, error) {
-	return read(ctx, c, key, Backend.FetchVersion)
+	return c.read(ctx, key, Backend.FetchVersion)
 }
 
-func read[T any](ctx context.Context, c *Client, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
+func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
 	var zero T
 	if err := c.Fence.Err(); err != nil {
 		return zero, NoEffect(err)

@@ -99,10 +99,7 @@ func toServer(ctx context.Context, e *app.Env, args []string, f func(ctx context
 	if err != nil {
 		return err
 	}
-	server, id := args[0], ""
-	if at := strings.LastIndex(server, "@"); at >= 0 {
-		server, id = server[:at], server[at+1:]
-	}
+	server, id, _ := strings.CutLast(args[0], "@")
 	if server == "" {
 		return cli.Usagef("missing server name in %q", args[0])
 	}

@@ -63,8 +63,7 @@ func (f *fixture) send(keys ...string) {
 // wantAfter waits for d, and checks the total number of attempts and the backlog.
 func (f *fixture) wantAfter(d time.Duration, attempts int64, want store.Backlog) {
 	f.t.Helper()
-	<-time.After(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	if got, _ := f.Measure(); got != want || f.attempts.Load() != attempts {
 		f.t.Errorf("got %d attempts and %+v, want %d and %+v", f.attempts.Load(), got, attempts, want)
 	}
