@@ -102,7 +102,8 @@ func (s *spreader) pass(depth int) (relieved bool) {
 	return relieved
 }
 
-// computePotentials runs the Bellman-Ford algorithm from all vertices at once.
+// computePotentials sets each potential to the cost of the cheapest path that ends at its vertex.
+// It is the Bellman-Ford algorithm from all vertices at once, which takes at most one round for each.
 func (s *spreader) computePotentials() {
 	s.potentials = make([]int64, s.slack+1)
 	for range s.potentials {
@@ -110,6 +111,9 @@ func (s *spreader) computePotentials() {
 		for i, holder := range s.now.nodes {
 			s.relaxTransfers(i/s.now.width, holder)
 		}
+
+		// An edge of cost 0 leads to the slack from each node that may round up, and from the slack
+		// to each node that may round down.
 		for _, node := range s.all {
 			if s.loads[node] < s.quotas[node].hi {
 				s.potentials[s.slack] = min(s.potentials[s.slack], s.potentials[node])
@@ -248,15 +252,16 @@ func (s *spreader) carryFromNode(r *route, from, to int32, depth int) bool {
 
 // carryFromSlack continues a chain at a node that may round its share down.
 func (s *spreader) carryFromSlack(r *route, to int32, depth int) bool {
-	level := s.potentials[s.slack]
-	if s.loads[to] >= s.quotas[to].lo && s.potentials[to] == level {
+	// An edge from the slack costs 0, so it preserves the cost only between equal potentials.
+	slackPotential := s.potentials[s.slack]
+	if s.loads[to] >= s.quotas[to].lo && s.potentials[to] == slackPotential {
 		// The destination has already given up its replica, and needs no replacement.
 		return true
 	}
 	for ; r.next < len(s.all) && s.steps > 0; r.next++ {
 		s.steps--
 		node := s.all[r.next]
-		maySpare := s.loads[node] > s.quotas[node].lo && s.potentials[node] == level
+		maySpare := s.loads[node] > s.quotas[node].lo && s.potentials[node] == slackPotential
 		if maySpare && s.carry(node, to, depth) {
 			return true
 		}

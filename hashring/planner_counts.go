@@ -239,11 +239,13 @@ func (r *flowRound) offer(p int, from int32) bool {
 // offerTo tries the nodes of a tier in random order, and removes the dead ends from it. The
 // rest of the path has more edges, so it cannot visit the same tier.
 func (r *flowRound) offerTo(p int, from int32, t tier) bool {
+	// The nodes before the index tried have failed for this replica, but may take another.
 	nodes := r.tiers[t]
 	for tried := 0; tried < len(nodes); {
 		at := tried + r.random.IntN(len(nodes)-tried)
 		to := nodes[at]
-		if len(r.held[to]) == 0 && !r.absorbs(to) {
+		deadEnd := len(r.held[to]) == 0 && !r.absorbs(to) // it can neither pass a replica on nor keep one
+		if deadEnd {
 			nodes = slices.Delete(nodes, at, at+1)
 			r.tiers[t] = nodes
 			continue

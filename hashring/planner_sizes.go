@@ -385,6 +385,7 @@ func (l *leveler) bestTransfer(held []int32, from, to int32) (best int) {
 // firstHop returns the second node of a shortest path from start to a goal, which must
 // exist. It tries the nodes in the given order, and overwrites that slice.
 func firstHop(start int32, nodes []int32, linked func(a, b int32) bool, goal func(int32) bool) int32 {
+	// The search is breadth-first. A visit has the first hop of the path that led to its node.
 	type visit struct{ node, hop int32 }
 	unvisited := slices.DeleteFunc(nodes, func(node int32) bool { return node == start })
 	for queue := []visit{{start, noNode}}; ; queue = queue[1:] {

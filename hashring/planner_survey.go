@@ -57,6 +57,8 @@ func newSurvey(p Planner, tables []Assignment) (*survey, error) {
 	return s, nil
 }
 
+// addTable adds each partition of table t to the shards if it has a live holder or can be created,
+// and otherwise to the unavailable ones.
 func (s *survey) addTable(t int) {
 	table := s.tables[t]
 	// Tables that are planned apart would otherwise all prefer the same nodes.
@@ -66,6 +68,8 @@ func (s *survey) addTable(t int) {
 	for p := range table.Partitions {
 		state := &table.Partitions[p]
 		sh := shard{table: t, partition: p, state: state, holders: s.live(state.Holders), size: state.Size}
+
+		// Any record of a node shows that the partition has had data, so it must not be created empty.
 		unused := len(state.Holders) == 0 && len(state.Copies) == 0 && len(state.Failures) == 0 && len(state.Target) == 0
 		creatable := unused && s.active > 0
 		if len(sh.holders) > 0 || creatable {

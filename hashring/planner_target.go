@@ -115,19 +115,22 @@ func (s *survey) placeReplicas() *scheme {
 		demands[i] = s.replicaDemand(&s.shards[i])
 	}
 	quotas := s.divideLoad(demands, s.unit)
-	sized := slices.ContainsFunc(demands, func(d demand) bool { return d.size > 1 })
+	sizesDiffer := slices.ContainsFunc(demands, func(d demand) bool { return d.size > 1 }) // equal sizes are 1 unit
 
-	previous := s.resume(demands, quotas, sized)
+	previous := s.resume(demands, quotas, sizesDiffer)
 	if previous != nil && slices.Max(previous.volumes()) == 0 {
 		return previous // it needs no further copies, so nothing is cheaper
 	}
+
+	// The other candidate starts from the cheapest rows, and ignores the stored targets.
 	fresh := newScheme(s.fleet, demands, quotas, s.seed)
-	if sized {
+	if sizesDiffer {
 		fresh.rankBids()
 		fresh.populate(nil)
 		allowed := newDrift(s.planner.Tolerance)
 		if previous != nil {
-			// A plan that ended just within the tolerance would start again with the next noise.
+			// A plan that is in progress must end well within the tolerance, or the next noise in
+			// the sizes would start it again.
 			allowed = drift{allowed.soft / 4, allowed.hard / 4}
 		}
 		fresh.balanceSizes(allowed)
@@ -142,13 +145,13 @@ func (s *survey) placeReplicas() *scheme {
 }
 
 // resume returns a balanced scheme that follows the stored targets, or nil if there is none.
-func (s *survey) resume(demands []demand, quotas []loadQuota, sized bool) *scheme {
+func (s *survey) resume(demands []demand, quotas []loadQuota, sizesDiffer bool) *scheme {
 	if !slices.ContainsFunc(s.shards, func(sh shard) bool { return len(sh.state.Target) > 0 }) {
 		return nil
 	}
 	previous := newScheme(s.fleet, demands, quotas, s.seed)
 	previous.populate(func(p int) []int32 { return slices.DeleteFunc(s.live(s.shards[p].state.Target), s.draining) })
-	if sized {
+	if sizesDiffer {
 		previous.balanceSizes(newDrift(s.planner.Tolerance))
 	} else if !previous.withinQuotas() {
 		return nil // balanceCounts is exact only from the cheapest rows
@@ -156,8 +159,10 @@ func (s *survey) resume(demands []demand, quotas []loadQuota, sized bool) *schem
 	return previous
 }
 
+// replicaDemand returns the demand for the replicas of a shard. Each active node that holds or
+// receives the shard has a bid. The zone of every holder is a source, even if that holder is draining.
 func (s *survey) replicaDemand(sh *shard) demand {
-	// If all partitions are empty, their numbers are balanced.
+	// The unit is 0 if all shards are empty. Each then counts as 1, which balances their numbers.
 	d := demand{rowShape: s.shapes[sh.table], size: 1}
 	if s.unit > 0 {
 		d.size = sh.size / s.unit
