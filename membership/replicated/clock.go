@@ -150,7 +150,7 @@ func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64
 		return !m.clocks.load().nodes[r.Node].current && !v.peers[r].reads.failing.Load()
 	}
 	if slices.ContainsFunc(g.All, unknown) {
-		r := startRound(v, g, g.All, func(from views.Replica, in *inbox[disk.Result]) {
+		r := v.startRound(g, g.All, func(from views.Replica, in *inbox[disk.Result]) {
 			v.peers[from].reads.enqueue(m, v, disk.Operation{Key: stored, HashOnly: true}, in)
 		})
 		_ = r.linger(l, clockPatience, unknown) // a round without accept has no error

@@ -259,7 +259,7 @@ func TestReplyHasTheClockOfItsEffect(t *testing.T) {
 		ops := slices.Repeat([]disk.Operation{{Key: stored, Record: record.Record{{Value: []byte("tea")}}.Encode()}}, 3)
 		for _, event := range []string{eventRead, eventMerge} {
 			start := m.now()
-			r, err := callForResponse[[]disk.Result](c.Context(), m, m.view(), views.Replica{Node: "n2", Disk: c.diskOf("n2")}, event, ops)
+			r, err := m.callForResponse[[]disk.Result](c.Context(), m.view(), views.Replica{Node: "n2", Disk: c.diskOf("n2")}, event, ops)
 			c.ok(err)
 			if event == eventRead && r.Now > start+1 || event == eventMerge && r.Now < m.now()-1 {
 				c.Errorf("a %s from %d to %d has the clock %d", event, start, m.now(), r.Now)
@@ -324,13 +324,15 @@ func checkDeadlines(c *cluster, stores map[string]*Store) {
 			c.wantExtend(s, key, lifetime, true)
 			for range 3 {
 				entry, version, err := s.GetEntry(ctx, key)
-				c.ok(err)
+				if err != nil || len(entry.Values) != 1 {
+					c.Fatalf("%s reads %v, %v", id, entry, err)
+				}
 				_, err = s.PutUntil(ctx, key, version, nil, entry.Values[0].Deadline)
 				c.ok(err)
 			}
 			keys = append(keys, key)
-			if got, _, _ := s.GetEntry(ctx, key); got.Values[0].Deadline.Sub(deadline).Abs() > 100*time.Millisecond {
-				c.Errorf("%s has written the deadline %v, and reads %v", id, deadline, got.Values[0].Deadline)
+			if got, _, _ := s.GetEntry(ctx, key); len(got.Values) != 1 || got.Values[0].Deadline.Sub(deadline).Abs() > 100*time.Millisecond {
+				c.Errorf("%s has written the deadline %v, and reads %v", id, deadline, got.Values)
 			}
 		}
 	}
