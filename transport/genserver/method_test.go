@@ -102,6 +102,7 @@ func TestMethodTimers(t *testing.T) {
 
 func TestWrongMethodFailsTheStart(t *testing.T) {
 	other := intMethod{Server: "other", Name: "add"}
+	tick := intMethod{Server: "sum", Name: "tick"}
 	tests := []struct {
 		name    string
 		mistake func(s *genserver.Server)
@@ -111,21 +112,63 @@ func TestWrongMethodFailsTheStart(t *testing.T) {
 		{"no server", func(s *genserver.Server) { intMethod{Name: "get"}.Handle(s, adder()) }, `Method.Server "", want "sum"`},
 		{"empty declaration", func(s *genserver.Server) { intMethod{}.Handle(s, adder()) }, "invalid Method.Name"},
 		{"one name twice", func(s *genserver.Server) { addMethod.Handle(s, adder()) }, `"add" is handled twice`},
+		{"a timer without a handler", func(s *genserver.Server) { tick.Every(s, time.Second, 1) }, `"tick" has a timer, but no handler`},
+		{"a delay without a handler", func(s *genserver.Server) { tick.SendAfter(s, time.Hour, 1) }, `"tick" has a timer, but no handler`},
+		{"an untyped handler after it", func(s *genserver.Server) {
+			tick.Handle(s, adder())
+			genserver.Handle(s, "tick", adder())
+		}, `"tick" is handled twice`},
+		{"an untyped handler before it", func(s *genserver.Server) { genserver.Handle(s, "add", adder()) }, `"add" is handled twice`},
 		{"Every of another server", func(s *genserver.Server) { other.Every(s, time.Second, 1)() }, `"other"`},
 		{"SendAfter of another server", func(s *genserver.Server) { other.SendAfter(s, time.Second, 1)() }, `"other"`},
 	}
 	bubble(t, func(w *world) {
 		for _, tt := range tests {
-			_, err := genserver.Start(w.nodes["a"], "sum", func(_ context.Context, s *genserver.Server) error {
+			s, err := genserver.Start(w.nodes["a"], "sum", func(_ context.Context, s *genserver.Server) error {
 				tt.mistake(s)
 				addMethod.Handle(s, adder())
 				return nil
 			})
+			if err == nil {
+				w.t.Errorf("%s: the server started", tt.name)
+				want(w.t, s.Stop(w.t.Context()), nil)
+				continue
+			}
 			want(w.t, err, transport.ErrName)
-			if err == nil || !strings.Contains(err.Error(), tt.want) {
+			if !strings.Contains(err.Error(), tt.want) {
 				w.t.Errorf("%s: got %v, want %s", tt.name, err, tt.want)
 			}
 		}
+	})
+}
+
+func TestMethodTimerAcceptsAnyHandlerOfInit(t *testing.T) {
+	fallback := func(context.Context, genserver.From, string, genserver.Payload) (any, error) { return nil, nil }
+	bubble(t, func(w *world) {
+		for _, handle := range []func(*genserver.Server){
+			func(s *genserver.Server) { addMethod.Handle(s, adder()) },
+			func(s *genserver.Server) { genserver.Handle(s, "add", adder()) },
+			func(s *genserver.Server) { s.HandleAny(fallback) },
+		} {
+			s := start(w, w.nodes["a"], "sum", func(_ context.Context, s *genserver.Server) error {
+				addMethod.Every(s, time.Second, 1)
+				handle(s)
+				return nil
+			})
+			want(w.t, s.Stop(w.t.Context()), nil)
+		}
+	})
+}
+
+func TestMethodWithReferenceAsServerIsRefused(t *testing.T) {
+	bubble(t, func(w *world) {
+		t, ctx, a := w.t, w.t.Context(), w.nodes["a"]
+		start(w, w.nodes["b"], "sum", adding(addMethod))
+
+		onB := intMethod{Server: "sum@b", Name: "add"}
+		_, err := onB.Call(ctx, a, "a", 1)
+		want(t, err, transport.ErrName)
+		want(t, onB.Cast(ctx, a, "a", 1), transport.ErrName)
 	})
 }
 
