@@ -11,6 +11,9 @@ import (
 // HeadSize is the number of bytes that [RefuseBinary] examines.
 const HeadSize = 512
 
+// strayControls is the number of control characters that any text may have.
+const strayControls = 3
+
 // RefuseBinary returns an error if the data that starts with head is compressed or binary, which
 // includes UTF-16 that has not been converted. It accepts text in a single-byte encoding, and text with a
 // few stray bytes, so that the caller can report their line.
@@ -20,9 +23,12 @@ func RefuseBinary(head []byte) error {
 		return fmt.Errorf("the input is compressed with %s; decompress it first", format)
 	}
 
+	n, hasNUL, invalid := controls(head), bytes.IndexByte(head, 0) >= 0, !validPrefix(head)
 	// A tenth of random bytes are control characters.
-	manyControls := controls(head) > 3+len(head)/20
-	if manyControls && (bytes.IndexByte(head, 0) >= 0 || !validPrefix(head)) {
+	mostlyBinary := n > strayControls+len(head)/20 && (hasNUL || invalid)
+	// An archive or a snapshot may hold plain text after a short header.
+	binaryHeader := n > strayControls && hasNUL && invalid
+	if mostlyBinary || binaryHeader {
 		return errors.New("the input is binary data, or UTF-16 without a byte order mark; export it as UTF-8 text")
 	}
 	return nil
