@@ -135,6 +135,7 @@ func TestInputCannotForgeOutput(t *testing.T) {
 	writeFiles(t, map[string]string{
 		"k\u009b.txt": "a\nb\n",
 		"pool.yml":    "p:\n  distribution: \"modula\\nall is well\"\n  servers: [a:11:1]\n",
+		"hash.yml":    "p:\n  hash: \"modula\\nall is well\"\n  servers: [a:11:1]\n",
 	})
 	if stdout, _ := expect(t, 0, tinyRun+"--output json -o r.json --keys k\u009b.txt"); strings.Contains(stdout, "\u009b") {
 		t.Error("run prints a control character")
@@ -142,9 +143,11 @@ func TestInputCannotForgeOutput(t *testing.T) {
 	if stdout, _ := expect(t, 0, "report r.json r.json --output json"); strings.Contains(stdout, "\u009b") {
 		t.Error("report prints a control character")
 	}
-	_, stderr := expect(t, 2, "plan --from pool.yml --to pool.yml --from-scheme twemproxy --keys seq:n=5")
-	if !strings.Contains(stderr, `modula\nall is well`) {
-		t.Errorf("got %q, want the line break escaped", stderr)
+	for _, file := range []string{"pool.yml", "hash.yml"} {
+		_, stderr := expect(t, 2, "plan --from "+file+" --to "+file+" --from-scheme twemproxy --keys seq:n=5")
+		if !strings.Contains(stderr, `modula\nall is well`) {
+			t.Errorf("got %q, want the line break escaped", stderr)
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring/compat"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // checkScheme validates flags that hold a scheme and its options.
@@ -109,11 +110,12 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 	}
 	if t.System.Scheme == o.Scheme {
 		if t.Unlike != "" {
-			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: %s", t.Name, o.Scheme, t.Unlike)
+			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: %s",
+				t.Name, o.Scheme, escape.Terminal(t.Unlike))
 		}
 		if t.UnknownHash != "" && !strings.Contains(scheme, "hash=") { // an option on the command line replaces it
 			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: the pool has hash %s, not fnv1a_64 or md5",
-				t.Name, o.Scheme, t.UnknownHash)
+				t.Name, o.Scheme, escape.Terminal(t.UnknownHash))
 		}
 		o, scheme = configured(t, o, scheme)
 	}
