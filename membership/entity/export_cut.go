@@ -64,19 +64,18 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 }
 
 // begin takes steps 1 and 2, and notes the messages that exist.
-func (c *cut) begin(ctx context.Context) (err error) {
+func (c *cut) begin(ctx context.Context) error {
 	if err := c.hold.begin(ctx, slices.Concat(c.stores...), c.inMemory); err != nil {
 		return err
 	}
-	if c.journal, err = beginJournal(ctx, c.hold); err != nil {
+	if err := c.beginJournal(ctx); err != nil {
 		return err
 	}
 	if err := c.checkMemory(ctx); err != nil {
 		return err
 	}
 
-	sources := len(c.journal.sources)
-	err = c.visitMessages(ctx, func(row admin.ExportedRow) error {
+	return c.visitMessages(ctx, func(row admin.ExportedRow) error {
 		id := row.Row.Message.ID
 		if _, doubted := c.journal.inDoubt[id]; doubted {
 			c.journal.inDoubt[id] = true
@@ -84,10 +83,33 @@ func (c *cut) begin(ctx context.Context) (err error) {
 		c.initial.add(id)
 		return nil
 	})
-	if err == nil && len(c.journal.sources) < sources { // c.initial may have messages whose sends will be undone
-		return fmt.Errorf("%w: %w", ErrIncomplete, c.journal.lapse)
+}
+
+// beginJournal takes step 2. The hosts do not begin at once, so a key that moves could send on one that has begun, and
+// then on one that has not. The export would undo both sends, but omit only the first message. A second set of
+// journals, which covers that time, detects such a move.
+func (c *cut) beginJournal(ctx context.Context) error {
+	hold := newExportHold(c.admin, c.wait())
+	defer hold.release()
+	if err := hold.begin(ctx, slices.Concat(c.stores...), c.inMemory); err != nil {
+		return err
 	}
-	return err
+	early, err := beginJournal(ctx, hold)
+	if err != nil {
+		return err
+	}
+
+	if c.journal, err = beginJournal(ctx, c.hold); err != nil {
+		return err
+	}
+	if err := early.update(ctx); err != nil {
+		return err
+	}
+	c.journal.lapse = cmp.Or(c.journal.lapse, early.lapse)
+	if c.journal.lapse == nil && early.moved {
+		c.journal.lapse = ErrMoving
+	}
+	return nil
 }
 
 // scan exports the states of a kind in memory.
@@ -172,7 +194,12 @@ func (c *cut) exportMessages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return forEach(c.journal.undoSends(c.journal.unsent), c.emit)
+	return forEach(c.journal.undoSends(c.journal.unsent), func(row admin.ExportedRow) error {
+		// The receiver's store gets the effect of the message, so an import into that store must skip it.
+		m := row.Row.Message
+		m.Store = cmp.Or(c.storeOf[row.Kind], m.Store)
+		return c.emit(row)
+	})
 }
 
 // check takes step 4.
@@ -188,7 +215,10 @@ func (c *cut) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if lapse = cmp.Or(c.journal.lapse, lapse); lapse != nil && c.final != c.initial {
+
+	// c.initial can have an unrecorded message that a key has sent after a recorded one.
+	sent := c.final != c.initial || len(c.journal.before) > 0
+	if lapse = cmp.Or(c.journal.lapse, lapse); lapse != nil && sent {
 		return errUnrecordedSends(lapse)
 	}
 	return nil

@@ -280,8 +280,8 @@ func TestPauseDuringAnImportSkipsNoMessage(t *testing.T) {
 }
 
 // exportedTotal returns the sum of the balances and the deposits in a default export.
-func (b *bank) exportedTotal() (total int, _ error) {
-	for x, err := range b.admin().Export(b.t.Context(), []string{"account"}, entity.ExportOptions{}) {
+func (b *bank) exportedTotal(operator entity.Admin) (total int, _ error) {
+	for x, err := range operator.Export(b.t.Context(), []string{"account"}, entity.ExportOptions{}) {
 		if err != nil {
 			return total, err
 		}
@@ -304,7 +304,7 @@ func TestExportInMemoryHasTheEffectsOfPendingMessages(t *testing.T) {
 			return nil
 		})
 		b.pay("a", "b", 5)
-		if total, err := b.exportedTotal(); total != 5 || err != nil {
+		if total, err := b.exportedTotal(b.admin()); total != 5 || err != nil {
 			t.Errorf("the export has a total of %d, with the error %v, want 5", total, err)
 		}
 	})
@@ -328,7 +328,7 @@ func TestExportInMemorySucceedsWhileMessagesFlow(t *testing.T) {
 		elapse(time.Second)
 
 		began := time.Now()
-		if total, err := b.exportedTotal(); total != 1000 || err != nil || time.Since(began) > 5*time.Second {
+		if total, err := b.exportedTotal(b.admin()); total != 1000 || err != nil || time.Since(began) > 5*time.Second {
 			t.Errorf("the export took %v, with a total of %d and the error %v", time.Since(began), total, err)
 		}
 		<-done
@@ -345,7 +345,7 @@ func TestExportInMemoryFailsForAMessageThatWaits(t *testing.T) {
 				b.deposit("a", 5, 5)
 				obstruct(b)
 				b.pay("a", "b", 5)
-				if _, err := b.exportedTotal(); !errors.Is(err, entity.ErrIncomplete) {
+				if _, err := b.exportedTotal(b.admin()); !errors.Is(err, entity.ErrIncomplete) {
 					t.Errorf("got the error %v, want ErrIncomplete", err)
 				}
 			})

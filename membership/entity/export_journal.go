@@ -17,11 +17,12 @@ import (
 // messages, the export calls update, and then replaces or omits the rows that a send has affected.
 //
 // If a journal is missing, the export goes on with the entries that it has. It is then consistent only if no
-// further message has been sent, which the exporter checks at its end.
+// message has been sent, which the exporter checks at its end.
 type exportJournal struct {
 	hold    *exportHold
 	sources []*journalSource
 	absent  bool  // no journal is in use
+	moved   bool  // a key has sent on two hosts
 	lapse   error // the reason that sends may be missing; nil if none is
 
 	before  map[kindKey]admin.SenderRow
@@ -126,6 +127,7 @@ func (j *exportJournal) add(s *journalSource, page admin.JournalPage) error {
 		if moved && !s.stored { // only a store's versions tell which send was the first
 			return fmt.Errorf("kind %q: %w", s.kind, ErrMoving)
 		}
+		j.moved = j.moved || moved
 		if !moved || row.Version < other.Version {
 			j.before[key] = row
 		}

@@ -1,0 +1,212 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// throughRelay returns an Admin whose requests pass through another node to n1. That node first calls intercept.
+func (b *bank) throughRelay(intercept func(event string, q admin.Request)) entity.Admin {
+	relay := b.Add("relay")
+	b.succeed(relay.Meet(b.t.Context(), b.Node("n1").Addr()))
+	next := admin.Client{Kernel: relay.Kernel(), Node: "n1"}
+	gateway, err := genserver.Start(relay.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
+		events := []string{admin.HoldEvent, admin.RenewHoldEvent, admin.ReleaseHoldEvent, admin.QuietEvent, admin.PendingEvent, admin.JournalEvent}
+		for _, event := range events {
+			genserver.Handle(s, event, func(ctx context.Context, from genserver.From, q admin.Request) (admin.Reply, error) {
+				if q.Local {
+					return admin.Reply{Outcome: protocol.OutcomeOf(protocol.ErrNotHosted)}, nil
+				}
+				return genserver.Async(ctx, from, func(ctx context.Context) (admin.Reply, error) {
+					intercept(event, q)
+					r, _ := next.Do(ctx, event, q)
+					return r, nil
+				})
+			})
+		}
+		for _, event := range []string{admin.ExportEvent, protocol.ScanEvent} {
+			genserver.HandleStream(s, event, func(_ context.Context, _ genserver.From, q admin.Request, _ io.Reader) (struct{}, io.Reader, error) {
+				intercept(event, q)
+				m := genserver.Message{Ref: protocol.AdminServer + "@n1", Event: event, Value: q}
+				return genserver.OpenStream[struct{}](b.t.Context(), relay.Kernel(), m)
+			})
+		}
+		return nil
+	})
+	b.succeed(err)
+	b.t.Cleanup(gateway.Kill)
+	elapse(5 * time.Second)
+	return b.operator("relay")
+}
+
+// payAcrossMove lets some keys pay before and after a move. Each of them must have 2.
+func (b *bank) payAcrossMove(keys []string, move func()) {
+	for _, key := range keys {
+		b.pay(key, "payee", 1)
+	}
+	move()
+	elapse(2 * time.Second)
+	for _, key := range keys {
+		b.pay(key, "payee", 1)
+	}
+}
+
+// fundKeysOf gives 2 to each of ten keys of a node.
+func (b *bank) fundKeysOf(id string) (keys []string) {
+	for i := 0; len(keys) < 10; i++ {
+		if key := "k" + strconv.Itoa(i); b.Node(id).Owner(key) == id {
+			b.deposit(key, 2, 2)
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// wantWholeExport fails if an export succeeds with another total.
+func (b *bank) wantWholeExport(a entity.Admin, want int) {
+	b.t.Helper()
+	total, err := b.exportedTotal(a)
+	if !errors.Is(err, entity.ErrIncomplete) && !errors.Is(err, entity.ErrMoving) && (err != nil || total != want) {
+		b.t.Errorf("the export has a total of %d, with the error %v, want %d", total, err, want)
+	}
+}
+
+// The hosts begin their journals at different times. A key sends on one that has begun, and then on one that has not.
+func TestExportOfAKeyThatMovesWhileTheJournalsBegin(t *testing.T) {
+	for round := range 2 {
+		withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			var keys []string
+			journals := 0
+			a := b.throughRelay(func(event string, q admin.Request) {
+				if event != admin.JournalEvent {
+					return
+				}
+				if journals++; journals != round+1 {
+					return
+				}
+				q.Local = true
+				_, err := admin.Client(b.admin()).Do(t.Context(), event, q)
+				b.succeed(err)
+				b.payAcrossMove(keys, func() { b.succeed(b.Node("n1").Update(t.Context(), membership.Node{ID: "n2", Weight: 30})) })
+			})
+			keys = b.fundKeysOf("n1")
+			b.wantWholeExport(a, 2*len(keys))
+		})
+	}
+}
+
+// A key sends on a host with a journal, and then on a new host, before the export has listed any message.
+func TestPausedExportOfAKeyThatMovesToANewHost(t *testing.T) {
+	withBank(t, 2, storeMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		newcomer := b.Add("n3")
+		b.succeed(newcomer.Meet(t.Context(), b.Node("n1").Addr()))
+		var keys []string
+		moved := false
+		a := b.throughRelay(func(event string, q admin.Request) {
+			if event == admin.ExportEvent && q.Part == admin.PartMessages && !moved {
+				moved = true
+				b.payAcrossMove(keys, func() { b.start(newcomer) })
+			}
+		})
+		keys = b.fundKeysOf("n3")
+		b.pause()
+		b.wantWholeExport(a, 2*len(keys))
+	})
+}
+
+// The messages of an export may have reached the store since, also those that were in the memory of their sender's host.
+func TestImportSkipsTheMessagesFromMemoryToItsOwnStore(t *testing.T) {
+	withCoins(t, [2]mode{memoryMode, storeMode}, func(s *coinService) {
+		var backup []entity.Exported
+		spent := false
+		a := s.throughRelay(func(event string, _ admin.Request) {
+			if event != admin.JournalEvent || spent {
+				return
+			}
+			spent = true
+			for number := range coinCount {
+				_, err := spendCoin[0].Call(s.t.Context(), s.Node("n1"), "0", coin{Seed: number})
+				s.succeed(err)
+			}
+		})
+		for number := range coinCount {
+			_, err := takeCoin[0].Call(s.t.Context(), s.Node("n1"), "0", coin{Number: number})
+			s.succeed(err)
+		}
+		for x, err := range a.Export(s.t.Context(), purseKinds[:], entity.ExportOptions{}) {
+			s.succeed(err)
+			backup = append(backup, x)
+		}
+		if len(backup) != coinCount {
+			s.t.Fatalf("got %d values, want %d messages", len(backup), coinCount)
+		}
+		elapse(15 * time.Second)
+		s.checkImport(backup)
+	})
+}
+
+// A repeated import must recognize the states and the messages that the first has written, on whichever host.
+func TestInterruptedImportInMemoryHasEachMessageOnce(t *testing.T) {
+	var backup []entity.Exported
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		var keys []string
+		pay := sync.OnceFunc(func() {
+			for _, key := range keys {
+				b.pay(key, key, 1)
+			}
+		})
+		a := b.throughRelay(func(event string, _ admin.Request) {
+			if event == admin.JournalEvent {
+				pay()
+			}
+		})
+		keys = b.fundKeysOf("n1")
+		for x, err := range a.Export(t.Context(), []string{"account"}, entity.ExportOptions{}) {
+			b.succeed(err)
+			backup = append(backup, x)
+		}
+	})
+
+	move := func(b *bank) { b.succeed(b.Node("n1").Update(b.t.Context(), membership.Node{ID: "n2", Weight: 30})) }
+	for name, tt := range map[string]struct {
+		done      int // the number of values before the interruption
+		meanwhile func(*bank)
+	}{
+		"move after the states":    {10, move},
+		"move after some messages": {15, move},
+		"long delay":               {10, func(*bank) { elapse(61 * time.Minute) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				restore := func(values []entity.Exported) {
+					for _, x := range values {
+						_, err := b.admin().Import(t.Context(), x.Kind, []entity.Item[any]{{Key: x.Key, State: x}}, entity.ImportOptions{})
+						b.succeed(err)
+					}
+				}
+				b.pause()
+				restore(backup[:tt.done])
+				tt.meanwhile(b)
+				elapse(2 * time.Second)
+				restore(backup)
+
+				b.resume()
+				elapse(15 * time.Second)
+				if total, err := b.exportedTotal(b.admin()); total != 20 || err != nil {
+					t.Errorf("got a total of %d, with the error %v, want 20", total, err)
+				}
+			})
+		})
+	}
+}
