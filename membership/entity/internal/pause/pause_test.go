@@ -47,7 +47,7 @@ func newSwitch(records store.Backend) *Switch {
 
 func set(t *testing.T, s *Switch, paused bool, at int64) {
 	t.Helper()
-	if err := s.Set(t.Context(), paused, at); err != nil {
+	if err := s.Set(t.Context(), paused, "", at); err != nil {
 		t.Fatal(err)
 	}
 }
