@@ -84,7 +84,7 @@ func TestFailingStoreLeavesTheDecision(t *testing.T) {
 	s := newSwitch(records)
 	set(t, s, true, 1)
 	records.err = errors.New("connection reset")
-	if err := s.Set(t.Context(), false, 2); !errors.Is(err, protocol.ErrStore) {
+	if err := s.Set(t.Context(), false, "", 2); !errors.Is(err, protocol.ErrStore) {
 		t.Errorf("Set = %v, want ErrStore", err)
 	}
 	s.Refresh(t.Context())
