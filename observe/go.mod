@@ -3,9 +3,9 @@ module github.com/clusterluck/clusterluck/observe
 go 1.27.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270108101521-f00bf977911a
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270108121947-8f98b2450264
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270108101521-f00bf977911a
+	github.com/clusterluck/clusterluck v0.0.0-20270108204100-39a849fcf91b
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270108204100-39a849fcf91b
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270108204100-39a849fcf91b
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
