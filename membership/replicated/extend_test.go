@@ -383,9 +383,15 @@ func TestExpiredSiblingsLeaveRoom(t *testing.T) {
 
 func TestListingIsNotSlowedByExpiredKeys(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
+		// The listing takes several pages, because the number of round trips for a single one varies with the scheduler.
+		const count, writers = 8000, 200
 		var writes sync.WaitGroup
-		for i := range 600 {
-			writes.Go(func() { c.setFor("n1", fmt.Sprint(i), "milk", time.Duration(1+i%2)*time.Second) })
+		for w := range writers {
+			writes.Go(func() {
+				for i := w; i < count; i += writers {
+					c.setFor("n1", fmt.Sprint(i), "milk", time.Duration(1+i%2)*time.Second)
+				}
+			})
 		}
 		writes.Wait()
 		c.intercept(func(string, transport.RequestInfo) error { elapse(5 * time.Millisecond); return nil })
@@ -397,13 +403,13 @@ func TestListingIsNotSlowedByExpiredKeys(t *testing.T) {
 			return time.Since(start)
 		}
 
-		live := list(600)
+		live := list(count)
 		elapse(time.Second)
-		if took := list(300); took > 2*live {
+		if took := list(count / 2); took > 2*live {
 			c.Errorf("the listing took %v, and %v without expired keys", took, live)
 		}
 		c.kill("n3") // now each expired key needs a deletion
-		if took := list(300); took > 5*live {
+		if took := list(count / 2); took > 3*live {
 			c.Errorf("without n3 the listing took %v, and %v without expired keys", took, live)
 		}
 	})
