@@ -84,8 +84,6 @@ Each limit has a known cause. The checks allow exactly these outcomes:
   ` + "`ForgetAfter`" + `, a command during it or its merge can also fail, be lost or be undone, and so can one that had reached only one side. The cluster still
   converges. [Testing](docs/internals/testing.md#limits-of-the-protocol) gives the cause, and the exact exemption.
 - **A former member can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)** after a long partition, which does not bring it back.
-- **An import in memory mode can skip messages** unless it overwrites, if the host that has received their key's state stops before they are imported.
-  The record of an import stays on that host.
 - **A call among separated instances can time out** without any fault, because it waits while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
 
 ### Misjudged sides

@@ -179,13 +179,26 @@ func TestInterruptedImportInMemoryHasEachMessageOnce(t *testing.T) {
 	})
 
 	move := func(b *bank) { b.succeed(b.Node("n1").Update(b.t.Context(), membership.Node{ID: "n2", Weight: 30})) }
+	stop := func(b *bank) {
+		b.drain("n1")
+		b.hosts["n1"].Close()
+	}
+	deliverAndStop := func(b *bank) {
+		b.resume()
+		elapse(15 * time.Second)
+		b.pause()
+		stop(b)
+	}
 	for name, tt := range map[string]struct {
 		done      int // the number of values before the interruption
 		meanwhile func(*bank)
 	}{
-		"move after the states":    {10, move},
-		"move after some messages": {15, move},
-		"long delay":               {10, func(*bank) { elapse(61 * time.Minute) }},
+		"move after the states":     {10, move},
+		"move after some messages":  {15, move},
+		"stop after the states":     {10, stop},
+		"stop after some messages":  {15, stop},
+		"stop after their delivery": {15, deliverAndStop},
+		"long delay":                {10, func(*bank) { elapse(61 * time.Minute) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
