@@ -52,7 +52,7 @@ func TestBadInputs(t *testing.T) {
 		{"gen --keys -", 2, "stdin: no keys: the input is empty"},
 		{"gen --keys bad.gz", 2, "bad.gz: the gzip data is corrupt or truncated"},
 		{"gen --keys cut.gz", 2, "the gzip data is corrupt or truncated"},
-		{"gen --keys zero.bin --format lines", 2, "contains a NUL byte; is this a text file?"},
+		{"gen --keys zero.bin", 2, "contains a NUL byte; is this a text file?"},
 		{"gen --keys long.txt", 2, "line too long: 100000 bytes, limit 65536"},
 		{"gen --keys ends.csv --format csv:1", 1, "ends.csv: cannot write one key per line: found a line break in 1 key"},
 		{"gen --keys seq:n=1 -o no/such/folder/x", 1, "write no/such/folder/x"},

@@ -116,7 +116,7 @@ func TestLinesWithoutAKeyAreExplained(t *testing.T) {
 		reason             string
 	}{
 		{"empty line", "a\n\nb\n", "lines", 2, "empty line"},
-		{"NUL byte", "a\nb\x00c\n", "lines", 2, "NUL"},
+		{"NUL byte", "a\nb\x00c\n", "", 2, "NUL"},
 		{"very long line", "a\n" + strings.Repeat("x", keys.LineMax+1) + "\nb\n", "lines", 2, "65537 bytes, limit 65536"},
 		{"far too long line", "a\n" + strings.Repeat("x", 3*keys.LineMax+5) + "\nb\n", "lines", 2, "196613 bytes, limit 65536"},
 		{"long last line", "a\n" + strings.Repeat("x", 3*keys.LineMax), "lines", 2, "196608 bytes, limit 65536"},

@@ -50,14 +50,15 @@ type lineReader struct {
 	n       int64  // lines read so far, including the pending ones
 	err     error  // the failure that ended the input
 
-	open func([]byte) []byte // removes a log collector's envelope; may be nil
+	open     func([]byte) []byte // removes a log collector's envelope; may be nil
+	anyBytes bool                // a line may contain NUL
 
 	long  int    // bytes discarded of the current line
 	start []byte // the first of them
 }
 
-func newLineReader(r io.Reader) *lineReader {
-	l := &lineReader{scanner: bufio.NewScanner(r)}
+func newLineReader(r io.Reader, anyBytes bool) *lineReader {
+	l := &lineReader{scanner: bufio.NewScanner(r), anyBytes: anyBytes}
 	l.scanner.Buffer(make([]byte, 2*LineMax), 2*LineMax)
 	l.scanner.Split(l.split)
 	return l
@@ -140,7 +141,7 @@ func (l *lineReader) scan() (line, bool) {
 		}
 	case size == 0:
 		next.why = emptyLine
-	case bytes.IndexByte(next.text, 0) >= 0:
+	case !l.anyBytes && bytes.IndexByte(next.text, 0) >= 0:
 		next.why = skip("contains a NUL byte; is this a text file?")
 	}
 	if l.open != nil {

@@ -171,7 +171,7 @@ func TestCancelEndsAGenerator(t *testing.T) {
 }
 
 func TestSkipsExplainThemselves(t *testing.T) {
-	set := mustLoad(t, "\na\n\n\n\x00\n", "lines")
+	set := mustLoad(t, "\na\n\n\n\x00\n", "")
 	var b bytes.Buffer
 	skips := set.Skips()
 	skips.Explain(&b, "> ")
