@@ -173,9 +173,9 @@ func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
 					states, gone = append(states, a.Clone()), append(gone, i)
 				}
 			}
-			for at := len(gone) - 1; at >= 0; at-- {
-				if i, err := a.Add(); i != gone[at] || err != nil {
-					return fmt.Sprintf("Add = %d, %v, want %d, the last that left", i, err, gone[at])
+			for _, want := range slices.Backward(gone) {
+				if i, err := a.Add(); i != want || err != nil {
+					return fmt.Sprintf("Add = %d, %v, want %d, the last that left", i, err, want)
 				}
 				for _, h := range hashes(salt) {
 					if got, want := a.Locate(h), states[at].Locate(h); got != want {

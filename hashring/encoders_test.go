@@ -100,7 +100,7 @@ func TestStandardEncodersLoseNothing(t *testing.T) {
 	survives(t, new(hashring.Anchor))
 	survives(t, *testenv.Must(hashring.NewJump(7)))
 	survives(t, hashring.Options{Layout: hashring.Clusterluck, Points: 3})
-	survives(t, hashring.Move{Range: hashring.Range{First: 1, Last: 2}, From: "a", To: "b"})
+	survives(t, hashring.Move{First: 1, Last: 2, From: "a", To: "b"})
 	isRejected(t, *testenv.Must(hashring.NewRendezvous(nodes)))
 	isRejected(t, *testenv.Must(hashring.NewMaglev(nodes, 7)))
 	isRejected(t, *testenv.Must(hashring.NewMultiProbe(nodes, 0)))

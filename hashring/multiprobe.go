@@ -139,7 +139,7 @@ func (m *MultiProbe) sift() {
 	m.filterShift = uint8(64 - buckets)
 	m.filter = make([]uint64, 1<<(buckets-6))
 	for _, p := range m.points {
-		for i := uint64(0); i < multiProbeReach; i++ {
+		for i := range uint64(multiProbeReach) {
 			b := (p>>m.filterShift - i) & (1<<buckets - 1)
 			m.filter[b>>6] |= 1 << (b & 63)
 		}

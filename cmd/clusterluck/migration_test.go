@@ -45,7 +45,7 @@ func TestMigrationPageIsComplete(t *testing.T) {
 		if group[0] >= 'A' && group[0] <= 'Z' && !strings.Contains(text, group) {
 			t.Errorf("the page does not name %s", group)
 		}
-		for _, name := range strings.Fields(members) {
+		for name := range strings.FieldsSeq(members) {
 			if !named[name] {
 				t.Errorf("the page does not name %s of %s", name, group)
 			}

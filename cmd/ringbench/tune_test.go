@@ -13,7 +13,7 @@ import (
 // Ties do not chain from one candidate to the next.
 func TestTuneChoosesTheCheapest(t *testing.T) {
 	ring := func(lookup, bytes float64) tuned {
-		return tuned{Candidate: tune.Candidate{Reached: true}, Lookup: lookup, Bytes: bytes}
+		return tuned{Reached: true, Lookup: lookup, Bytes: bytes}
 	}
 	missed := ring(1, 1)
 	missed.Reached = false

@@ -5,6 +5,7 @@ package kubernetes_test
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -140,9 +141,7 @@ func (b *box) mount() {
 	e := b.engine
 	e.run("cp", "-al", b.config.root, b.root)
 	mounts := map[string]string{"/proc": "/proc", "/dev/null": "/dev/null", "/etc/hosts": filepath.Join(e.dir, "hosts")}
-	for target, source := range b.mounts {
-		mounts[target] = source
-	}
+	maps.Copy(mounts, b.mounts)
 	for target, source := range mounts {
 		e.run("sh", "-ec", `if [ -d "$0" ]; then mkdir -p "$1"; else mkdir -p "${1%/*}"; touch "$1"; fi`, source, b.root+target)
 	}

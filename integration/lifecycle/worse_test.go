@@ -5,6 +5,7 @@ package lifecycle_test
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -83,9 +84,7 @@ func TestHarms(t *testing.T) {
 	for _, tt := range tests {
 		after := result{}
 		for _, entries := range []result{before, tt.changes} {
-			for column, e := range entries {
-				after[column] = e
-			}
+			maps.Copy(after, entries)
 		}
 		if got := strings.Join(harms(before, after), "; "); got != tt.want {
 			t.Errorf("with %v, harms = %q, want %q", tt.changes, got, tt.want)

@@ -175,7 +175,7 @@ func lockFlows(t *testing.T, node *membership.Cluster, store fullStore) map[stri
 	const keys = 40
 	flows := make(map[string]func(context.Context, int) error)
 	var delivered sync.Map
-	for _, name := range strings.Fields("sink " + needWrites) {
+	for name := range strings.FieldsSeq("sink " + needWrites) {
 		startTallies(t, node, store, name, &delivered)
 		flows[name] = func(ctx context.Context, n int) error {
 			return errorOf(bump(name).Call(ctx, node, fmt.Sprint(n%keys), -1))
@@ -296,7 +296,7 @@ func checkGuide(t *testing.T, d lockDatabase, script string) {
 	var rows entity.Rows
 	for i := range 10_000 {
 		rows.Records = append(rows.Records, entity.StoredRecord{
-			Kind: "order", Key: fmt.Sprint(i), Record: entity.Record{State: []byte{1}, Version: 1}, Document: fmt.Appendf(nil, `{"Status": "%d"}`, i),
+			Kind: "order", Key: fmt.Sprint(i), State: []byte{1}, Version: 1, Document: fmt.Appendf(nil, `{"Status": "%d"}`, i),
 		})
 	}
 	must(t, d.store.(entity.BulkStore).WriteRows(t.Context(), rows))

@@ -75,7 +75,7 @@ func TestPostgresStartsWithoutTheIndexOnKinds(t *testing.T) {
 	var rows entity.Rows
 	for i := range 10_000 {
 		rows.Records = append(rows.Records, entity.StoredRecord{
-			Kind: fmt.Sprint(long, i%2), Key: fmt.Sprint(i), Record: entity.Record{State: []byte{1}, Version: 1},
+			Kind: fmt.Sprint(long, i%2), Key: fmt.Sprint(i), State: []byte{1}, Version: 1,
 		})
 	}
 	var log strings.Builder

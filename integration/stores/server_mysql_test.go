@@ -96,7 +96,7 @@ func newMariaDB(t testing.TB) *mysqlServer {
 // startMySQLServer starts a server on loopback, and creates its database and its user.
 func startMySQLServer(t testing.TB, box dbserver.Sandbox, program string, options ...string) *mysqlServer {
 	t.Helper()
-	s := &mysqlServer{endpoint: endpoint{port: proc.ReservePort(t), password: rand.Text(), database: "app"}}
+	s := &mysqlServer{port: proc.ReservePort(t), password: rand.Text(), database: "app"}
 	s.daemon = newDaemon(t, box, program, append(box.MySQLArgs("data", strconv.Itoa(s.port)), options...)...)
 	setup, err := box.MySQLSetup(s.database, s.password)
 	must(t, err)

@@ -56,8 +56,8 @@ func newVitess(t testing.TB) *vitess {
 		}
 	}
 	v := &vitess{
-		endpoint: endpoint{port: proc.ReservePort(t), database: keyspace},
-		t:        t, box: newSandbox(t), shards: make(map[string][]*tablet),
+		port: proc.ReservePort(t), database: keyspace,
+		t: t, box: newSandbox(t), shards: make(map[string][]*tablet),
 	}
 	v.startTopology()
 	v.createTemplate()

@@ -286,7 +286,7 @@ func checkMySQLRowsRead(t *testing.T, s *mysqlServer) {
 	var rows entity.Rows
 	later := time.Now().AddDate(1, 0, 0)
 	for i := range 5000 {
-		rows.Records = append(rows.Records, entity.StoredRecord{Kind: "other", Key: fmt.Sprint(i), Record: entity.Record{State: []byte{1}, Version: 1}})
+		rows.Records = append(rows.Records, entity.StoredRecord{Kind: "other", Key: fmt.Sprint(i), State: []byte{1}, Version: 1})
 		rows.Queue = append(rows.Queue, entity.Message{Kind: "kind", Key: fmt.Sprint(i), Created: later, Due: later})
 	}
 	must(t, store.WriteRows(t.Context(), rows))

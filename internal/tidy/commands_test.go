@@ -174,7 +174,7 @@ func packageTree(pattern string) (dir string, isTree bool) {
 // outside the repository, and the pattern "work".
 func checkPatterns(repo *tree, dir, args string) (findings []string) {
 	var packages []string
-	for _, word := range strings.Fields(testPattern.ReplaceAllString(args, "")) {
+	for word := range strings.FieldsSeq(testPattern.ReplaceAllString(args, "")) {
 		if word == "." || word == "work" || strings.Contains(word, "/") {
 			packages = append(packages, path.Join(dir, word))
 		}

@@ -23,9 +23,9 @@ func TestHeadlineOfARingThatHasNotConverged(t *testing.T) {
 		{membership.StatusAlive, "waiting for \x1b", `The ring has not converged yet: waiting for \x1b.`},
 	} {
 		v := state{Node: "a", Waiting: tt.reason, Members: []member{
-			{Member: membership.Member{ID: "a", Status: membership.StatusAlive}},
-			{Member: membership.Member{ID: "b", Status: membership.StatusAlive}},
-			{Member: membership.Member{ID: "c", Status: tt.third}},
+			{ID: "a", Status: membership.StatusAlive},
+			{ID: "b", Status: membership.StatusAlive},
+			{ID: "c", Status: tt.third},
 		}}
 		if got, trouble := v.summary(false); got != tt.want || !trouble {
 			t.Errorf("got %q with trouble = %v, want %q with true", got, trouble, tt.want)

@@ -17,10 +17,10 @@ func fullState(text string) state {
 		Kinds:    []kindTotal{{Kind: text, Hosts: 1}, {Kind: text}},
 		Entities: []membership.EntityStats{{Kind: text}},
 		Links:    []membership.Link{{Node: text, Via: text, Addr: text}, {Error: text}},
-		Servers:  []server{{Server: membership.Server{Name: text}}, {Server: membership.Server{Name: text}, Internal: true}},
+		Servers:  []server{{Name: text}, {Name: text, Internal: true}},
 		Members: []member{{
-			Member: membership.Member{ID: text, Addr: text, Zone: text, Status: membership.Status(text)},
-			Pools:  []string{text},
+			ID: text, Addr: text, Zone: text, Status: membership.Status(text),
+			Pools: []string{text},
 		}},
 	}
 }

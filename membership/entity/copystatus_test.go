@@ -23,8 +23,8 @@ func TestCopyKeepsStatusesAndErrors(t *testing.T) {
 		// Give three of the four alarms a status and an error.
 		for i, status := range []store.Status{store.StatusBlocked, store.StatusPostponed, store.StatusCrashed} {
 			c := store.Change{
-				QueueChange: store.QueueChange{Kind: "account", Key: strconv.Itoa(i), Delay: time.Hour, Attempts: i},
-				Pos:         store.NoPosition, Status: status, Crashes: i, SetError: true, Error: "cause",
+				Kind: "account", Key: strconv.Itoa(i), Delay: time.Hour, Attempts: i,
+				Pos: store.NoPosition, Status: status, Crashes: i, SetError: true, Error: "cause",
 			}
 			if _, err := store.TableOf(from).Change(ctx, []store.Change{c}); err != nil {
 				t.Fatal(err)

@@ -124,7 +124,7 @@ func (m *billingModel) noteCrash(n *scheduleNode) {
 func (m *billingModel) setAlarms(prefix string, within time.Duration) (keys []string) {
 	var calls sync.WaitGroup
 	set := func(via entity.Method[bill, receipt], key string) {
-		inv := &invoice{bill: bill{Key: key, Due: time.Now().Add(time.Second + m.s.upTo(within))}, via: via}
+		inv := &invoice{Key: key, Due: time.Now().Add(time.Second + m.s.upTo(within)), via: via}
 		calls.Go(func() { m.add(inv) })
 	}
 	for i := range customerKeys {
@@ -150,7 +150,7 @@ func (m *billingModel) issue(r *rand.Rand, n int) {
 		elapse(time.Second)
 		return
 	}
-	inv := &invoice{bill: bill{Key: randomCustomer(r)}}
+	inv := &invoice{Key: randomCustomer(r)}
 	inv.via = []entity.Method[bill, receipt]{{}, {}, relayInvoice, relayInvoice, payInvoice}[r.IntN(5)]
 	if inv.queued() {
 		inv.work = time.Duration(r.IntN(200)) * time.Millisecond

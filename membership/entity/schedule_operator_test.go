@@ -150,8 +150,8 @@ func (m *billingModel) dropMessages(ctx context.Context, a entity.Admin, r *rand
 // erase gives a new key a state, a document, kept replies, an alarm and a backlog, and erases it.
 func (m *billingModel) erase(_ context.Context, _ entity.Admin, r *rand.Rand) error {
 	key := fmt.Sprint("erased", m.s.nextID())
-	renewal := &invoice{bill: bill{Key: key, Due: time.Now().Add(4 * time.Second)}, via: setRenewal, optional: true}
-	m.add(&invoice{bill: bill{Key: key}, via: payInvoice, optional: true})
+	renewal := &invoice{Key: key, Due: time.Now().Add(4 * time.Second), via: setRenewal, optional: true}
+	m.add(&invoice{Key: key, via: payInvoice, optional: true})
 	m.add(renewal)
 	backlog := m.addBacklog(key, r)
 	calm := m.s.watchOutages()
@@ -196,7 +196,7 @@ func (m *billingModel) addBacklog(key string, r *rand.Rand) []*invoice {
 		{via: relayInvoice, work: time.Second},
 		{via: relayInvoice},
 		{},
-		{bill: bill{Due: time.Now().Add(3 * time.Second)}},
+		{Due: time.Now().Add(3 * time.Second)},
 	}
 	for _, inv := range backlog {
 		inv.Key, inv.optional = key, true

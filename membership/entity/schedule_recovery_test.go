@@ -53,7 +53,7 @@ func (m *billingModel) rollBack() {
 	keys := m.setAlarms("r", 6*time.Second)
 	m.deploy(1)
 	for _, key := range keys[:len(keys)/2] {
-		m.add(&invoice{bill: bill{Key: key}})
+		m.add(&invoice{Key: key})
 	}
 	elapse(2 * time.Second)
 	m.deploy(2)

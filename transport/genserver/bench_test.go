@@ -98,8 +98,7 @@ func BenchmarkCall(b *testing.B) {
 }
 
 func BenchmarkInlineCall(b *testing.B) {
-	cancelable, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	cancelable := b.Context()
 	k := loopback(b, "a")
 	s := startCounter(b, k)
 	for _, ctx := range []context.Context{context.Background(), cancelable} {

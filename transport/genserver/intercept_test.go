@@ -359,7 +359,7 @@ func TestInterceptorsCoverEveryEntryPoint(t *testing.T) {
 		s.SendAfter(0, "do", nil) // not intercepted
 		check := func(l *log[ending], node string, role transport.Role) {
 			t.Helper()
-			e := ending{RequestInfo: transport.RequestInfo{Server: name, Label: "$cart", Event: "do", Node: node, Role: role, Local: p.here == p.there}}
+			e := ending{Server: name, Label: "$cart", Event: "do", Node: node, Role: role, Local: p.here == p.there}
 			casts := slices.Repeat([]ending{e}, 5)
 			e.Call = true
 			if got, want := l.list(), append(slices.Repeat([]ending{e}, 7), casts...); !slices.Equal(got, want) {

@@ -2,6 +2,7 @@ package genserver_test
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -74,10 +75,7 @@ func TestMethodMultiCallYieldsNodes(t *testing.T) {
 		want(t, addMethod.Cast(ctx, a, "b", 10), nil)
 		want(t, addMethod.Cast(ctx, a, "", 100), transport.ErrUnknownNode)
 
-		results := make(map[string]genserver.Result[int])
-		for node, result := range addMethod.MultiCall(ctx, a, []string{"a", "b", ""}, 1) {
-			results[node] = result
-		}
+		results := maps.Collect(addMethod.MultiCall(ctx, a, []string{"a", "b", ""}, 1))
 		if results["a"].Reply != 1 || results["b"].Reply != 11 || !transport.NotDelivered(results[""].Err) {
 			t.Errorf("got %v, want 1 from a, 11 from b, and a refusal of the empty ID", results)
 		}

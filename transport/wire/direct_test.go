@@ -152,8 +152,8 @@ func randomize(rnd *rand.Rand, v reflect.Value, depth int) {
 		v.Set(reflect.New(v.Type().Elem()))
 		randomize(rnd, v.Elem(), depth+1)
 	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			randomize(rnd, v.Field(i), depth+1)
+		for _, field := range v.Fields() {
+			randomize(rnd, field, depth+1)
 		}
 	case v.Kind() == reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
@@ -189,8 +189,8 @@ func dump(v reflect.Value) string {
 		if t, ok := v.Type(), v.CanInterface(); ok && t == reflect.TypeFor[time.Time]() {
 			return fmt.Sprintf("%#v", v)
 		}
-		for i := range v.NumField() {
-			parts = append(parts, dump(v.Field(i)))
+		for _, field := range v.Fields() {
+			parts = append(parts, dump(field))
 		}
 	case reflect.Map:
 		for k, e := range v.Seq2() {

@@ -219,7 +219,7 @@ func TestEncodingMatchesRelease(t *testing.T) {
 	enc, dec := releasedModes(t)
 	now := time.Unix(1e9, 5).UTC()
 	full := tagged{
-		Base: Base{Rev: 1}, other: other{Extra: 2}, A: -1, B: "b", C: 1.1, D: []int{1}, E: map[int8]bool{}, F: now, G: now, H: &now,
+		Base: Base{Rev: 1}, Extra: 2, A: -1, B: "b", C: 1.1, D: []int{1}, E: map[int8]bool{}, F: now, G: now, H: &now,
 		I: netip.MustParseAddr("::1"), J: cbor.RawMessage{0xa2, 2, 0, 1, 0}, K: "k", L: [2]byte{1, 2},
 	}
 	full.M.N = 300

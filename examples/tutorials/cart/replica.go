@@ -71,9 +71,10 @@ func (r *Replica) Resolve() error {
 
 // String returns the replica's context, and each value with its dot.
 func (r *Replica) String() string {
-	text := fmt.Sprintf("%s has seen %v and holds", r.actor, r.cart.Context())
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s has seen %v and holds", r.actor, r.cart.Context())
 	for dot, v := range r.cart.Values() {
-		text += fmt.Sprintf(" %s:%d=%s", dot.Actor, dot.Count, v)
+		fmt.Fprintf(&text, " %s:%d=%s", dot.Actor, dot.Count, v)
 	}
-	return text
+	return text.String()
 }

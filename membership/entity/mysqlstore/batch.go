@@ -177,7 +177,7 @@ func (b *batch) writeStates(now int64) error {
 		if w.Old == 0 && !w.Swap {
 			w.Version = uint64(max(1, now)) // keeps versions growing across a purge
 		}
-		r := entity.StoredRecord{Kind: w.Kind, Key: w.Key, Record: entity.Record{State: w.State, Meta: w.Meta, Version: w.Version}}
+		r := entity.StoredRecord{Kind: w.Kind, Key: w.Key, State: w.State, Meta: w.Meta, Version: w.Version}
 		if len(w.State) == 0 && !w.Swap {
 			r.Deleted = time.UnixMicro(now)
 		}

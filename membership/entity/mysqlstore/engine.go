@@ -184,19 +184,17 @@ func (e *engine) knownDriver() bool { return fmt.Sprintf("%T", e.db.Driver()) ==
 
 func (e *engine) newPool() *sqlbase.DB {
 	return sqlbase.NewDB(sqlbase.DBConfig{
-		PoolConfig: sqlbase.PoolConfig{
-			DB:             e.db,
-			MaxConns:       e.config.MaxConns,
-			ConnectTimeout: e.config.ConnectTimeout,
-			Prompt:         e.knownDriver(),
-			Unusable:       unusable,
-			Check:          checkWritable(cmp.Or(e.replica, `0`)),
-			Discard:        sqlbase.Discard,
-		},
-		Transient:   transient,
-		Misdirected: func(err error) bool { return readOnly(err) || e.unsent(err) },
-		Lingers:     !e.vitess(),
-		Around:      func(_ context.Context, _ *sqlbase.Session, f func() error) error { return explain(f()) },
+		DB:             e.db,
+		MaxConns:       e.config.MaxConns,
+		ConnectTimeout: e.config.ConnectTimeout,
+		Prompt:         e.knownDriver(),
+		Unusable:       unusable,
+		Check:          checkWritable(cmp.Or(e.replica, `0`)),
+		Discard:        sqlbase.Discard,
+		Transient:      transient,
+		Misdirected:    func(err error) bool { return readOnly(err) || e.unsent(err) },
+		Lingers:        !e.vitess(),
+		Around:         func(_ context.Context, _ *sqlbase.Session, f func() error) error { return explain(f()) },
 	})
 }
 

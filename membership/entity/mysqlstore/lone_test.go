@@ -9,7 +9,7 @@ import (
 )
 
 func TestFitOneStatement(t *testing.T) {
-	update := func() *sqlbase.Write { return &sqlbase.Write{Commit: entity.Commit{Old: 1, State: []byte("state")}} }
+	update := func() *sqlbase.Write { return &sqlbase.Write{Old: 1, State: []byte("state")} }
 	for n, want := range map[int]bool{1: true, maxCases: true, maxCases + 1: false} {
 		if got := fitOneStatement(slices.Repeat([]*sqlbase.Write{update()}, n)); got != want {
 			t.Errorf("%d updates: got %v, want %v", n, got, want)

@@ -24,18 +24,16 @@ const beginBounded = beginStatement + `; SET LOCAL lock_timeout = '500ms'`
 func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch) {
 	w := new(lockWatch)
 	w.pool = sqlbase.NewDB(sqlbase.DBConfig{
-		PoolConfig: sqlbase.PoolConfig{
-			DB:             db,
-			MaxConns:       c.MaxConns,
-			ConnectTimeout: c.ConnectTimeout,
-			Prompt:         isPgx(db),
-			Nested:         usesPgxpool(db),
-			Unusable:       unusable,
-			Check:          checkWritable,
-			Discard:        discard,
-		},
-		Transient:   lostRace,
-		Misdirected: func(err error) bool { return readOnly(err) || unsent(err) },
+		DB:             db,
+		MaxConns:       c.MaxConns,
+		ConnectTimeout: c.ConnectTimeout,
+		Prompt:         isPgx(db),
+		Nested:         usesPgxpool(db),
+		Unusable:       unusable,
+		Check:          checkWritable,
+		Discard:        discard,
+		Transient:      lostRace,
+		Misdirected:    func(err error) bool { return readOnly(err) || unsent(err) },
 		Around: func(ctx context.Context, s *sqlbase.Session, f func() error) error {
 			switch {
 			case w.found.Load() != nil && w.open.Load():

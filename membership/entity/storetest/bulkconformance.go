@@ -49,8 +49,8 @@ func bulkRows() entity.Rows {
 	const kind, key = "kind", "\x00\xff\\\"key"
 	rows := entity.Rows{
 		Records: []entity.StoredRecord{
-			{Kind: kind, Key: key, Record: entity.Record{State: []byte{0, 0xff}, Meta: []byte{0xfe, 0}, Version: 7}},
-			{Kind: "other", Key: "deleted", Record: entity.Record{Meta: []byte{1}, Version: 1}, Deleted: past},
+			{Kind: kind, Key: key, State: []byte{0, 0xff}, Meta: []byte{0xfe, 0}, Version: 7},
+			{Kind: "other", Key: "deleted", Meta: []byte{1}, Version: 1, Deleted: past},
 		},
 		Queue: []entity.Message{
 			{Kind: kind, Key: key, Created: past, Due: future, Attempts: 3},
@@ -63,7 +63,7 @@ func bulkRows() entity.Rows {
 			content = bytes.Repeat(content, maxState)
 		}
 		key := strconv.Itoa(i)
-		rows.Records = append(rows.Records, entity.StoredRecord{Kind: kind, Key: key, Record: entity.Record{State: content, Version: uint64(i + 1)}})
+		rows.Records = append(rows.Records, entity.StoredRecord{Kind: kind, Key: key, State: content, Version: uint64(i + 1)})
 		rows.Queue = append(rows.Queue, entity.Message{ID: fmt.Sprintf("%032x", i+1), Kind: kind, Key: key, Method: "m", Body: content, Created: past, Due: past})
 	}
 	return rows

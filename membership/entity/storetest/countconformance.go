@@ -22,7 +22,7 @@ func checkWindow(s tableScript) {
 	m := message(1, "ready")
 	m.Body = []byte("body")
 	s.send(m)
-	failure := store.Change{QueueChange: store.QueueChange{ID: m.ID, Delay: time.Hour}, Pos: 1, SetError: true, Error: "cause"}
+	failure := store.Change{ID: m.ID, Delay: time.Hour, Pos: 1, SetError: true, Error: "cause"}
 	s.change("of a message", failure, "ready")
 
 	window(store.ScheduledQuery{From: past, Limit: 9}, false, "late")

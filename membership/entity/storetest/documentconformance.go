@@ -135,7 +135,7 @@ func checkBulkDocuments(ctx context.Context, store interface {
 }) error {
 	s := newScript(ctx, store)
 	write := func(key, doc string) {
-		r := entity.StoredRecord{Kind: "kind", Key: key, Record: entity.Record{State: []byte{1}, Version: 1}, Document: []byte(doc)}
+		r := entity.StoredRecord{Kind: "kind", Key: key, State: []byte{1}, Version: 1, Document: []byte(doc)}
 		err := store.WriteRows(ctx, entity.Rows{Records: []entity.StoredRecord{r}})
 		s.want(err == nil, "WriteRows: %v", err)
 	}

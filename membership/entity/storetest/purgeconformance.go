@@ -54,7 +54,7 @@ func checkPurgeOfCopy(ctx context.Context, store bulkPurgeableStore) error {
 	const count = 2100
 	s := newScript(ctx, store)
 	deleted := func(key string, version uint64, at time.Time) entity.StoredRecord {
-		return entity.StoredRecord{Kind: "kind", Key: key, Record: entity.Record{Version: version}, Deleted: at}
+		return entity.StoredRecord{Kind: "kind", Key: key, Version: version, Deleted: at}
 	}
 	records := []entity.StoredRecord{deleted("version ahead of the clock", 1<<62, past), deleted("recent", 1, future)}
 	for i := range count {

@@ -87,12 +87,12 @@ func checkScheduled(s tableScript) {
 	s.alarm("future", future)
 	s.commit(entity.Commit{Kind: "other", Key: "other", SetAlarm: true, Alarm: past})
 	s.send(message(10, "sent"))
-	s.change("to promote", store.Change{QueueChange: store.QueueChange{Kind: "kind", Key: "ready"}, Due: past}, "ready")
+	s.change("to promote", store.Change{Kind: "kind", Key: "ready", Due: past}, "ready")
 
 	r := s.scheduled(store.ScheduledQuery{Within: time.Hour, Limit: 9}, "first", odd, "sent")[2]
 	s.want(r.ID == messageID(10) && r.Kind == "kind" && r.Method == "method" && r.Size == 2 && len(r.Body) == 0 &&
 		r.Pos == store.NoPosition && r.Status == store.StatusWaiting && r.StatusDue.IsZero(), "Scheduled: got the header %+v", r)
-	s.change("to postpone", store.Change{QueueChange: store.QueueChange{ID: r.ID, Delay: time.Hour}, Pos: store.NoPosition}, "sent")
+	s.change("to postpone", store.Change{ID: r.ID, Delay: time.Hour, Pos: store.NoPosition}, "sent")
 	s.scheduled(store.ScheduledQuery{Limit: 1}, "first")
 	s.scheduled(store.ScheduledQuery{Newest: true, Limit: 1}, odd)
 	s.scheduled(store.ScheduledQuery{Newest: true, Within: 2 * time.Hour, Limit: 9}, "sent", odd, "first")
@@ -104,7 +104,7 @@ func checkReady(s tableScript) {
 	all := []store.Arc{{Last: store.MaxPosition}}
 	s.alarm("scheduled", past)
 	s.commit(entity.Commit{Kind: "other", Key: "other", SetAlarm: true, Alarm: past})
-	s.change("in another kind", store.Change{QueueChange: store.QueueChange{Kind: "other", Key: "other"}}, "other")
+	s.change("in another kind", store.Change{Kind: "other", Key: "other"}, "other")
 	s.ready(store.ReadyQuery{Arcs: all, Limit: 9})
 
 	// Each position has two rows, of which the second is due first.
@@ -112,10 +112,10 @@ func checkReady(s tableScript) {
 		key := strconv.Itoa(i)
 		s.send(message(i, key))
 		due := past.Add(-time.Duration(i) * time.Second)
-		s.change("to promote", store.Change{QueueChange: store.QueueChange{ID: messageID(i)}, Pos: int64(i / 2), Due: due}, key)
+		s.change("to promote", store.Change{ID: messageID(i), Pos: int64(i / 2), Due: due}, key)
 	}
 	s.send(message(12, "last"))
-	s.change("to promote", store.Change{QueueChange: store.QueueChange{ID: messageID(12)}, Pos: store.MaxPosition, Due: future}, "last")
+	s.change("to promote", store.Change{ID: messageID(12), Pos: store.MaxPosition, Due: future}, "last")
 
 	var even []store.Arc
 	for i := range int64(store.MaxArcs) {
@@ -163,7 +163,7 @@ func checkHeld(s tableScript) {
 		s.change("of an alarm", store.Change{QueueChange: c, Pos: store.NoPosition, Status: row.status}, row.key)
 	}
 	s.alarm("expired", past)
-	expired := store.Change{QueueChange: store.QueueChange{Kind: "kind", Key: "expired", Attempts: 1}, Due: store.NextLeaseEnd(past)}
+	expired := store.Change{Kind: "kind", Key: "expired", Attempts: 1, Due: store.NextLeaseEnd(past)}
 	s.change("of an alarm", expired, "expired")
 	s.alarm("upcoming", time.Now().Add(time.Second).Truncate(time.Microsecond))
 	s.send(message(1, "message"), message(2, "new message"))
@@ -182,7 +182,7 @@ func checkHeld(s tableScript) {
 	s.want(err == nil && !slices.ContainsFunc(rows, func(r store.Row) bool { return r.IsAlarm() || r.Attempts > 0 }),
 		"Held: got %+v and error %v, want only unleased messages", rows, err)
 	found := slices.ContainsFunc(rows, func(r store.Row) bool { return r.ID == messageID(3) })
-	newest := s.change("to read", store.Change{QueueChange: store.QueueChange{ID: messageID(3)}, Pos: store.NoPosition}, "newest message")
+	newest := s.change("to read", store.Change{ID: messageID(3), Pos: store.NoPosition}, "newest message")
 	s.want(found == (now.Sub(newest.Created) < store.SendDelay), "Held: at %v, got %+v after the message %+v", now, rows, newest)
 }
 
@@ -190,10 +190,10 @@ func checkHeld(s tableScript) {
 func checkChange(s tableScript) {
 	s.send(message(1, "key"))
 	id := messageID(1)
-	s.change("with other attempts", store.Change{QueueChange: store.QueueChange{ID: id, OldAttempts: 1}})
-	s.change("with another time", store.Change{QueueChange: store.QueueChange{ID: id, OldDue: past}})
-	s.change("of a missing row", store.Change{QueueChange: store.QueueChange{ID: messageID(2)}})
-	promote := store.Change{QueueChange: store.QueueChange{ID: id}, IfScheduled: true, Due: past, Pos: 7}
+	s.change("with other attempts", store.Change{ID: id, OldAttempts: 1})
+	s.change("with another time", store.Change{ID: id, OldDue: past})
+	s.change("of a missing row", store.Change{ID: messageID(2)})
+	promote := store.Change{ID: id, IfScheduled: true, Due: past, Pos: 7}
 	s.change("to promote", promote, "key")
 	s.change("to promote again", promote)
 
@@ -203,7 +203,7 @@ func checkChange(s tableScript) {
 		r.StatusDue.Equal(r.Due) && r.Due.Nanosecond() == 5000 && r.Due.Sub(r.Created) >= time.Hour, "to lease: Change: got %+v", r)
 
 	text := "'\"\\?\n" + strings.Repeat("e", store.MaxErrorLen-5)
-	park := store.Change{QueueChange: store.QueueChange{ID: id, OldAttempts: 1, Attempts: 1}, Due: future, Status: store.StatusParked, Crashes: 3}
+	park := store.Change{ID: id, OldAttempts: 1, Attempts: 1, Due: future, Status: store.StatusParked, Crashes: 3}
 	for _, step := range []struct {
 		set        bool
 		text, want string
@@ -243,7 +243,7 @@ func checkConcurrentChanges(s tableScript) {
 	changes := make(map[string]store.Change)
 	for i := range count {
 		messages = append(messages, message(i, strconv.Itoa(i)))
-		c := store.Change{QueueChange: store.QueueChange{ID: messageID(i)}, IfScheduled: true, Pos: int64(i), SetError: i%3 > 0}
+		c := store.Change{ID: messageID(i), IfScheduled: true, Pos: int64(i), SetError: i%3 > 0}
 		if i%3 == 2 {
 			c.Status, c.Error = store.StatusBlocked, strconv.Itoa(i)
 		}

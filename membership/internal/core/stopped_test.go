@@ -20,7 +20,7 @@ var sides = map[string]core.SplitBrain{
 // evicting returns a ring of the named members, oldest first, that evict after a minute.
 func evicting(t *testing.T, side core.SplitBrain, names string) *world {
 	w := newWorld(t, core.Config{RemoveDownAfter: time.Minute, SplitBrain: side, Quorum: 4, Durable: true})
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		w.add(name, "a")
 	}
 	w.run(20 * time.Second)
@@ -65,7 +65,7 @@ func TestStoppedMembersAreEvicted(t *testing.T) {
 			w.start("f", *w.nodes["f"].disk)
 		}, "f"},
 		{"rollout with new IDs", func(w *world) {
-			for _, old := range strings.Fields("a b c d e f") {
+			for old := range strings.FieldsSeq("a b c d e f") {
 				w.add("new-"+old, "f")
 				w.stop(old)
 			}

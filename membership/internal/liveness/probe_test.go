@@ -364,7 +364,7 @@ func TestRefutationEndsProbes(t *testing.T) {
 // the target.
 func TestHelpersSpanZones(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f", "g", "h")
-	for _, id := range strings.Fields("b c d e f g h") {
+	for id := range strings.FieldsSeq("b c d e f g h") {
 		zone := map[string]string{"b": "x", "c": "y"}[id]
 		if zone == "" {
 			zone = "z"
@@ -383,7 +383,7 @@ func TestHelpersSpanZones(t *testing.T) {
 // An indirect probe uses three helpers at a time, however many zones there are.
 func TestIndirectProbeUsesThreeHelpers(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
-	for _, id := range strings.Fields("b c d e f") {
+	for id := range strings.FieldsSeq("b c d e f") {
 		r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Inc: 1, Zone: id}, &r.out)
 	}
 	r.d.Broke(r.now, "a", false, &r.out)
@@ -547,7 +547,7 @@ func TestUnresponsiveNodeDoesNotStallSchedule(t *testing.T) {
 // count as late once for each probe, and degrade local health too much.
 func TestOneTickExpiresAllDueProbes(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
-	for _, id := range strings.Fields("a b c") {
+	for id := range strings.FieldsSeq("a b c") {
 		r.d.Broke(r.now, id, false, &r.out)
 	}
 	for len(r.out.Accusations) == 0 {

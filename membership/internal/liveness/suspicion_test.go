@@ -176,7 +176,7 @@ func TestSuspicionTimeout(t *testing.T) {
 		t.Run(tt.reporters, func(t *testing.T) {
 			r := newRig(t, "a", "b", "c", "d", "e", "f", "hard")
 			r.d.Unwatch("a") // the member does not probe a itself
-			for _, from := range strings.Fields(tt.reporters) {
+			for from := range strings.FieldsSeq(tt.reporters) {
 				r.accuse("a", from, from == "hard")
 			}
 			r.pass(tt.least, all)
@@ -238,7 +238,7 @@ func TestPauseDoesNotExpireSuspicions(t *testing.T) {
 // Members that are down cannot accuse, so they do not count toward the quorum.
 func TestQuorumExcludesDownMembers(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e")
-	for _, id := range strings.Fields("c d e") {
+	for id := range strings.FieldsSeq("c d e") {
 		r.d.Broke(r.now, id, true, &r.out)
 		r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Status: liveness.Down}, &r.out)
 		r.want(id, liveness.Down)
@@ -275,7 +275,7 @@ func TestReasonNamesTheAccusers(t *testing.T) {
 		r := newRig(t, "a", "b", "c", "d")
 		r.d.Unwatch("a")
 		r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Suspect}, &r.out)
-		for _, from := range strings.Fields(reporters) {
+		for from := range strings.FieldsSeq(reporters) {
 			r.accuse("a", from, false)
 		}
 		r.pass(7*time.Second, all)
@@ -407,7 +407,7 @@ func TestConfirmedAccusationIsNotVerified(t *testing.T) {
 // Hard evidence applies only to the incarnation at which it was observed.
 func TestRefutationDiscardsHardEvidence(t *testing.T) {
 	spoke := 0
-	for _, id := range strings.Fields("a b c d e f g h i j k l") {
+	for id := range strings.FieldsSeq("a b c d e f g h i j k l") {
 		r := newRig(t, strings.Fields("a b c d e f g h i j k l")...)
 		r.d.Broke(r.now, id, true, &r.out)
 		r.d.Unreachable(r.now, id, true, &r.out)
@@ -500,7 +500,7 @@ func TestDownRecordFromPeer(t *testing.T) {
 // Once four members have accused a node, a fifth does not add its accusation.
 func TestFourAccusersSuffice(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e")
-	for _, from := range strings.Fields("b c d e") {
+	for from := range strings.FieldsSeq("b c d e") {
 		r.accuse("a", from, false)
 	}
 	r.pass(1200*time.Millisecond, silentOnly("a"))
@@ -512,7 +512,7 @@ func TestFourAccusersSuffice(t *testing.T) {
 	if p := r.d.Penalty(r.now, "a"); p != 1 {
 		t.Errorf("a came back after four members did not reach it, and has a penalty of %v", p)
 	}
-	for _, from := range strings.Fields("a c d") {
+	for from := range strings.FieldsSeq("a c d") {
 		r.accuse("b", from, false)
 	}
 	r.pass(1200*time.Millisecond, silentOnly("b"))

@@ -79,7 +79,7 @@ type search struct {
 
 // newSearch returns a search whose root is the scope's initial state.
 func newSearch(sc *Scope, progress func(Result)) *search {
-	x := &search{world: world{book: newBook(sc.Policy), scope: sc}, progress: progress, causes: make([]cause, 1)}
+	x := &search{book: newBook(sc.Policy), scope: sc, progress: progress, causes: make([]cause, 1)}
 	x.s = &x.root
 	x.s.ops = uint8(len(x.scope.Begin))
 	for _, step := range x.scope.Begin {

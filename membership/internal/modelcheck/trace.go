@@ -16,50 +16,52 @@ func (x *search) trace() string {
 	}
 	slices.Reverse(way)
 	x.s, x.calm = &x.root, false
-	out := x.showState("initial state")
+	var out strings.Builder
+	out.WriteString(x.showState("initial state"))
 	for i, step := range way {
 		text := fmt.Sprintf("%d. %s", i+1, x.showStep(step))
 		x.do(step)
-		out += x.showState(text)
+		out.WriteString(x.showState(text))
 	}
 	x.fault = ""
 	x.rest()
-	return homes.ReplaceAllString(out+x.showState("quiescent state")+"fault: "+fault+"\n", "")
+	return homes.ReplaceAllString(out.String()+x.showState("quiescent state")+"fault: "+fault+"\n", "")
 }
 
 // homes matches the prefixes of authors' names, which a trace omits.
 var homes = regexp.MustCompile(`0000000[0-9a-f]`)
 
 func (w *world) showState(what string) string {
-	out := what + "\n"
+	var out strings.Builder
+	out.WriteString(what + "\n")
 	for i := range uint8(nodes) {
 		n := &w.s.node[i]
-		out += "      " + keyName(i) + ":"
+		out.WriteString("      " + keyName(i) + ":")
 		if w.alone(i) {
-			out += " alone"
+			out.WriteString(" alone")
 		} else {
-			out += fmt.Sprintf(" ring %b:", n.ringIDs)
+			fmt.Fprintf(&out, " ring %b:", n.ringIDs)
 		}
 		for _, e := range n.table {
 			if e != 0 {
-				out += " " + w.showEntry(e)
+				out.WriteString(" " + w.showEntry(e))
 			}
 		}
 		if n.epoch != 0 {
-			out += fmt.Sprintf("; epoch %d after %d", n.epoch, w.epochs[n.epoch].parent)
+			fmt.Fprintf(&out, "; epoch %d after %d", n.epoch, w.epochs[n.epoch].parent)
 		}
 		if n.past != 0 {
-			out += fmt.Sprintf("; previously left ring %b: %s", n.left, w.showEntry(n.past))
+			fmt.Fprintf(&out, "; previously left ring %b: %s", n.left, w.showEntry(n.past))
 		}
 		if n.asks != 0 {
-			out += "; asked to meet " + nodeNames(n.asks)
+			out.WriteString("; asked to meet " + nodeNames(n.asks))
 		}
 		if n.leaving {
-			out += "; is leaving"
+			out.WriteString("; is leaving")
 		}
-		out += "\n"
+		out.WriteString("\n")
 	}
-	return out
+	return out.String()
 }
 
 func nodeNames(bits uint8) (names string) {

@@ -54,7 +54,7 @@ func (s *schedule) checkOverload() {
 	u := &surge{schedule: s, overload: drawOverload(s.seed, s.dice), sender: pick(s.dice, s.routing()...)}
 	s.note("overload %+v", u.overload)
 
-	staff := &staff{schedule: s, workload: workload{program: pick(s.dice, "service.Run", "service.Run with Leave")}, prefix: "o"}
+	staff := &staff{schedule: s, program: pick(s.dice, "service.Run", "service.Run with Leave"), prefix: "o"}
 	staff.adjust = busyProgram{u.overload, &u.calls, storetest.NewMemory()}.configure
 	defer staff.close()
 	u.hire(staff)

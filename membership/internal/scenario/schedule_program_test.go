@@ -60,7 +60,7 @@ func (s *schedule) checkProgram() {
 	relay, err := genserver.Start(t.sender.Kernel(), relayServer, serveRelay)
 	s.ok("start", err)
 	defer relay.Kill()
-	staff := &staff{schedule: s, workload: workload{program: "service.Run"}, prefix: "p"}
+	staff := &staff{schedule: s, program: "service.Run", prefix: "p"}
 	defer staff.close()
 	t.hire(staff)
 	t.target, t.state = t.hire(staff)

@@ -51,7 +51,7 @@ func (s *schedule) checkSaves() {
 	}
 	s.note("saver %+v", program)
 
-	staff := &staff{schedule: s, workload: workload{program: "service.Run with Leave"}}
+	staff := &staff{schedule: s, program: "service.Run with Leave"}
 	var results, casts jobLedger
 	contexts := make(chan context.Context, 1)
 	p := &process{id: "saver"}

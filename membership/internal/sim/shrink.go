@@ -15,7 +15,7 @@ func (p Plan) Keep(list string) (Plan, error) {
 	}
 	all := p.Steps
 	p.Steps = nil
-	for _, word := range strings.Split(list, ",") {
+	for word := range strings.SplitSeq(list, ",") {
 		i, err := strconv.Atoi(word)
 		if err != nil || i < 0 || i >= len(all) {
 			return p, fmt.Errorf("invalid step %q: the plan has %d steps", word, len(all))

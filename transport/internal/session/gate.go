@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -173,9 +174,7 @@ func (g *Gate) Stats() GateStats {
 	defer g.mu.Unlock()
 	s := g.stats
 	s.Failed = make(map[Reason]uint64, len(g.stats.Failed))
-	for reason, n := range g.stats.Failed {
-		s.Failed[reason] = n
-	}
+	maps.Copy(s.Failed, g.stats.Failed)
 	s.Waiting = g.waiting.len
 	return s
 }

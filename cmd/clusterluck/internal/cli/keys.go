@@ -24,7 +24,7 @@ func (f Format) NewKeyList(out io.Writer, null bool) (*KeyList, error) {
 	if null && f != Table {
 		return nil, Usagef("got both -0 and -o %s, want one", f)
 	}
-	return &KeyList{List: List{format: f}, terminal: IsTerminal(out), null: null}, nil
+	return &KeyList{format: f, terminal: IsTerminal(out), null: null}, nil
 }
 
 // Add writes the key in the table format, and otherwise the value.

@@ -54,8 +54,8 @@ func (s *sizer) beyond(v reflect.Value) int {
 		return s.elements(v)
 	case reflect.Struct:
 		size := 0
-		for i := range v.NumField() {
-			size += s.beyond(v.Field(i))
+		for _, field := range v.Fields() {
+			size += s.beyond(field)
 		}
 		return size
 	case reflect.Map:
@@ -94,8 +94,8 @@ func holdsPointers(t reflect.Type) bool {
 	case reflect.Array:
 		return holdsPointers(t.Elem())
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if holdsPointers(t.Field(i).Type) {
+		for field := range t.Fields() {
+			if holdsPointers(field.Type) {
 				return true
 			}
 		}

@@ -5,12 +5,10 @@ import (
 	"strconv"
 	"testing"
 	"time"
-
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 func newRecord(key string, size int, stopped time.Time) *dormantRecord {
-	return &dormantRecord{Record: store.Record{State: make([]byte, size)}, key: key, stopped: stopped, epoch: context.Background()}
+	return &dormantRecord{State: make([]byte, size), key: key, stopped: stopped, epoch: context.Background()}
 }
 
 func TestDormantRecordsStayWithinTheirLimit(t *testing.T) {

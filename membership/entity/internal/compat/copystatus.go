@@ -61,8 +61,8 @@ func statusChanges(rows []store.Row) (changes []store.Change) {
 			continue
 		}
 		changes = append(changes, store.Change{
-			QueueChange: store.QueueChange{ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts, Attempts: r.Attempts},
-			Due:         r.Due, Pos: store.NoPosition, Status: r.Status, Crashes: r.Crashes, SetError: true, Error: r.Error,
+			ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts, Attempts: r.Attempts,
+			Due: r.Due, Pos: store.NoPosition, Status: r.Status, Crashes: r.Crashes, SetError: true, Error: r.Error,
 		})
 	}
 	return changes

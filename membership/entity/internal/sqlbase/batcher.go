@@ -153,7 +153,7 @@ func NewBatcher(limit int, open OpenFunc) *Batcher {
 
 // Swap implements the method of [entity.Store].
 func (b *Batcher) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	return b.write(ctx, &Write{Commit: entity.Commit{Kind: kind, Key: key, Old: old, State: state}, Swap: true})
+	return b.write(ctx, &Write{Kind: kind, Key: key, Old: old, State: state, Swap: true})
 }
 
 // Commit implements the method of [entity.TxStore].

@@ -29,7 +29,7 @@ func TestDecode(t *testing.T) {
 		{"a distant alarm", ParkDelay, 0, 0, StatusWaiting, 0},
 	} {
 		due := now.Add(tt.delay + time.Duration(tt.mark)*time.Microsecond)
-		row := Row{Message: Message{Due: due, Attempts: tt.attempts}, Status: StatusBlocked, Crashes: 1, Error: "old", StatusDue: due}
+		row := Row{Due: due, Attempts: tt.attempts, Status: StatusBlocked, Crashes: 1, Error: "old", StatusDue: due}
 		if got := Decode(row); !reflect.DeepEqual(got, row) {
 			t.Errorf("%s: with current columns, got %+v", tt.name, got)
 		}

@@ -49,8 +49,8 @@ func (w *World) mixValue(v reflect.Value) {
 			w.mix(table.Sum())
 			return
 		}
-		for i := range v.NumField() {
-			if field := v.Field(i); field.CanInterface() {
+		for _, field := range v.Fields() {
+			if field.CanInterface() {
 				w.mixValue(field)
 			}
 		}

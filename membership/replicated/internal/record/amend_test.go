@@ -47,7 +47,7 @@ func TestAmend(t *testing.T) {
 // The encoding is that of format 3. Never change it.
 func TestUnconfirmedDeadlineOpens(t *testing.T) {
 	const stored = "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x01\x02\x85\x80\x80\xc0\x01\x1e\x14milk"
-	want := record.Record{{Dot: record.Dot{Actor: record.Actor{Nonce: 7}, Count: 1}, Stamp: 2, Value: []byte("milk"), Deadline: 30, Confirmed: 20}}
+	want := record.Record{{Actor: record.Actor{Nonce: 7}, Count: 1, Stamp: 2, Value: []byte("milk"), Deadline: 30, Confirmed: 20}}
 	var got record.Record
 	if err := got.Merge([]byte(stored)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v and %v, want %v", got, err, want)

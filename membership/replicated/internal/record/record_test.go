@@ -22,7 +22,7 @@ func merged(t *testing.T, records ...[]byte) []byte {
 func draw(rng *rand.Rand) []byte {
 	var r record.Record
 	for nonce := range uint64(3) {
-		c := record.Cell{Dot: record.Dot{Actor: record.Actor{Nonce: nonce}, Count: rng.Uint64N(3)}, Stamp: rng.Uint64N(3)}
+		c := record.Cell{Actor: record.Actor{Nonce: nonce}, Count: rng.Uint64N(3), Stamp: rng.Uint64N(3)}
 		if rng.IntN(2) == 0 {
 			c.Value, c.Deadline = make([]byte, c.Count), 1000*c.Count
 			if c.Deadline != 0 { // extensions have moved it

@@ -52,8 +52,8 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{EvictionBlocked: "x"}, "eviction is blocked", true, true},
 		{checkReply{StoreError: "x"}, "", true, true},
 		{checkReply{Diagnosis: diagnosis("no-host")}, "", true, true},
-		{checkReply{Diagnosis: report.Diagnosis{Unhosted: []string{"x"}}}, "kinds without a host: x", false, false},
-		{checkReply{Diagnosis: report.Diagnosis{Problems: []clusterhttp.Problem{{Type: "unsaved", Nodes: []string{"a"}}}}}, "cannot save their state: a", true, false},
+		{checkReply{Unhosted: []string{"x"}}, "kinds without a host: x", false, false},
+		{checkReply{Problems: []clusterhttp.Problem{{Type: "unsaved", Nodes: []string{"a"}}}}, "cannot save their state: a", true, false},
 		{checkReply{Diagnosis: diagnosis("empty-pool")}, "some pools are empty", true, false},
 		{checkReply{Diagnosis: diagnosis("dead-server")}, "some servers are not running", true, false},
 		{checkReply{Diagnosis: diagnosis("store-fault")}, "some hosts cannot use their store", true, true},
@@ -73,8 +73,8 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("parked")}, "some messages or alarms are parked", true, false},
 		{checkReply{Diagnosis: diagnosis("undeliverable")}, "some messages are undeliverable", true, false},
 		{checkReply{Diagnosis: diagnosis("unserved")}, "", true, false},
-		{checkReply{Diagnosis: report.Diagnosis{Problems: []clusterhttp.Problem{{Type: "overload", Nodes: []string{"b", "a"}}}}}, "overloaded: a, b", false, false},
-		{checkReply{Diagnosis: report.Diagnosis{Paused: []string{"x"}}}, "paused kinds: x", false, false},
+		{checkReply{Problems: []clusterhttp.Problem{{Type: "overload", Nodes: []string{"b", "a"}}}}, "overloaded: a, b", false, false},
+		{checkReply{Paused: []string{"x"}}, "paused kinds: x", false, false},
 		{checkReply{WithoutZone: []string{"x"}}, "without a zone: x", false, false},
 	}
 	if len(tests) != len(problems) {

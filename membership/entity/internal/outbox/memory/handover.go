@@ -7,7 +7,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // Detach removes the messages of one parcel, which is a batch for another host. It takes a message with an
@@ -104,7 +103,7 @@ func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
 			continue
 		}
 		d := &Delivery{
-			Message:  store.Message{ID: m.ID, Kind: m.Kind, Key: string(m.Key), Method: m.Method, Body: m.Body, Created: now.Add(-m.Age)},
+			ID: m.ID, Kind: m.Kind, Key: string(m.Key), Method: m.Method, Body: m.Body, Created: now.Add(-m.Age),
 			Pool:     &x.messages,
 			Backoff:  policy.BackoffAfter(m.Failures, policy.FirstMessageDelay),
 			Progress: route.ResumeMessage(x.Routes.Router(m.Kind), m.Doubt),

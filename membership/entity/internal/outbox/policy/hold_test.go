@@ -31,7 +31,7 @@ func TestHoldsKey(t *testing.T) {
 		{"a due message", "m", store.StatusWaiting, 0, 0, now, false},
 		{"an upcoming alarm", "", store.StatusWaiting, 0, time.Second, now, false},
 	} {
-		r := store.Row{Message: store.Message{Method: tt.method, Due: now.Add(tt.due), Attempts: tt.attempts}, Status: tt.status}
+		r := store.Row{Method: tt.method, Due: now.Add(tt.due), Attempts: tt.attempts, Status: tt.status}
 		if got := policy.HoldsKey(&r, now, tt.moved); got != tt.want {
 			t.Errorf("%s: HoldsKey = %t, want %t", tt.name, got, tt.want)
 		}

@@ -27,7 +27,7 @@ func TestUndeliverableRow(t *testing.T) {
 		{"that handler's next run", "m", store.StatusRunning, 2, noHandler, false},
 		{"alarm", "", store.StatusBlocked, 0, noHandler, false},
 	} {
-		r := store.Row{Message: store.Message{Method: tt.method, Attempts: tt.attempts}, Status: tt.status, Error: tt.lastError}
+		r := store.Row{Method: tt.method, Attempts: tt.attempts, Status: tt.status, Error: tt.lastError}
 		if got := policy.UndeliverableRow(r); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}

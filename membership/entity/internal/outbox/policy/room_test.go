@@ -26,8 +26,8 @@ func TestOverdue(t *testing.T) {
 
 func TestRoom(t *testing.T) {
 	const ms = time.Millisecond
-	free := policy.Room{Limits: policy.Limits{MaxDeliveries: 5000}, Capacity: 16_000}
-	eight := policy.Room{Limits: policy.Limits{MaxDeliveries: 8, Enforced: true}, Capacity: 16_000}
+	free := policy.Room{MaxDeliveries: 5000, Capacity: 16_000}
+	eight := policy.Room{MaxDeliveries: 8, Enforced: true, Capacity: 16_000}
 	distant, paced := eight, free
 	distant.Latency = 100 * ms
 	paced.Interval = 10 * ms

@@ -298,7 +298,7 @@ func SplitAt(rows []store.Row, now time.Time) (due, upcoming []store.Row) {
 // move returns the change of only the position of a decoded row. A host that holds the row keeps its lease.
 func move(r store.Row, pos int64) store.Change {
 	return store.Change{
-		QueueChange: store.QueueChange{ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts, Attempts: r.Attempts},
+		ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts, Attempts: r.Attempts,
 		IfScheduled: pos != store.NoPosition,
 		Due:         r.Due, Pos: pos, Status: r.Status, Crashes: r.Crashes,
 		SetError: r.Status == store.StatusWaiting, // see store.Decode

@@ -61,7 +61,7 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 // now, and returns it. If the second change fails, an alarm is merely offered early.
 func (q *Queue) restoreTimes(ctx context.Context, headers []store.Row) error {
 	delay := func(r store.Row, d time.Duration) store.Change {
-		return store.Change{QueueChange: store.QueueChange{ID: r.ID, OldDue: r.Due, Delay: d}, Pos: store.NoPosition}
+		return store.Change{ID: r.ID, OldDue: r.Due, Delay: d, Pos: store.NoPosition}
 	}
 
 	var present, future []store.Change

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 func TestConflictsRepeat(t *testing.T) {
@@ -23,7 +22,7 @@ func TestConflictsRepeat(t *testing.T) {
 		{"a refusal does not", []error{conflict, conflict, protocol.ErrPaused, conflict}, false, true},
 		{"the key's next alarm starts over", []error{conflict, conflict, conflict}, true, false},
 	} {
-		cs, r := make(conflicts), &task{Message: store.Message{ID: "id", Created: now}}
+		cs, r := make(conflicts), &task{ID: "id", Created: now}
 		var err error
 		for _, outcome := range tt.outcomes {
 			if tt.newAlarm {

@@ -8,7 +8,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 func TestRecordStartsAtMostOnce(t *testing.T) {
@@ -30,7 +29,7 @@ func TestRecordStartsAtMostOnce(t *testing.T) {
 		} {
 			l := &lane{key: "k"}
 			l.count[sent] = 1
-			r := &task{Message: store.Message{ID: "id", Key: l.key}, serial: inv.Task, added: time.Now(), lane: l, stage: sent}
+			r := &task{ID: "id", Key: l.key, serial: inv.Task, added: time.Now(), lane: l, stage: sent}
 			s := &Scheduler{router: router, tasks: map[uint64]*task{r.serial: r}}
 			if !s.Begin(inv) {
 				t.Fatalf("%s: the first Begin is refused", tt.name)

@@ -80,7 +80,7 @@ func (s *Scheduler) returnLocked(e *ending) {
 
 // change returns the change of the row.
 func (e *ending) change(now time.Time) store.Change {
-	c := store.Change{QueueChange: store.QueueChange{ID: e.ID, OldDue: e.lease.due, OldAttempts: e.lease.attempts, Attempts: e.failures}}
+	c := store.Change{ID: e.ID, OldDue: e.lease.due, OldAttempts: e.lease.attempts, Attempts: e.failures}
 	if e.again.IsZero() {
 		c.Pos, c.Status, c.Crashes = store.Position(e.Key, e.IsAlarm()), e.origin.Status, e.origin.Crashes
 		if e.origin.ID != "" && c.Crashes == 0 { // the row keeps its age and its place

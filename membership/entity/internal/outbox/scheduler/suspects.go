@@ -129,10 +129,8 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 // postponeChange returns the change that keeps a waiting suspect from being due.
 func (s *Scheduler) postponeChange(r store.Row) store.Change {
 	return store.Change{
-		QueueChange: store.QueueChange{
-			ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts,
-			Delay: s.term(), Attempts: r.Attempts,
-		},
+		ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts,
+		Delay: s.term(), Attempts: r.Attempts,
 		Pos: store.NoPosition, Status: store.StatusCrashed, Crashes: r.Crashes,
 	}
 }

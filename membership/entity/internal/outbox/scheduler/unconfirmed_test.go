@@ -18,7 +18,7 @@ func leaseBatch(rows ...store.Row) *batch {
 
 func TestUnconfirmedUndoesOnlyItsOwnLease(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	origin := store.Row{Message: store.Message{ID: "id", Key: "k", Method: "m", Attempts: 2}}
+	origin := store.Row{ID: "id", Key: "k", Method: "m", Attempts: 2}
 	leased := origin
 	leased.Attempts, leased.Status = 3, store.StatusRunning
 	tests := []struct {
