@@ -16,3 +16,6 @@ func (s *Storage) StartFlush() error {
 	})
 	return err
 }
+
+// IntactManifest parses a manifest.
+var IntactManifest = intactManifest

@@ -152,9 +152,11 @@ func parseChunk(data []byte, number uint32) (kind byte, payload []byte, size int
 		return 0, nil, 0
 	}
 
-	const mask = 0xa282ead8 // that of LevelDB's checksums
-	if bits.RotateLeft32(crc32.Checksum(data[6:size], castagnoli), -15)+mask != binary.LittleEndian.Uint32(data) {
+	if masked(crc32.Checksum(data[6:size], castagnoli)) != binary.LittleEndian.Uint32(data) {
 		return 0, nil, 0
 	}
 	return kind, data[header:size], size
 }
+
+// masked returns a CRC in the form in which LevelDB stores it.
+func masked(crc uint32) uint32 { return bits.RotateLeft32(crc, -15) + 0xa282ead8 }

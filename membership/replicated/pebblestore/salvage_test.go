@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/record"
+
 	"github.com/clusterluck/clusterluck/membership/replicated/pebblestore"
 )
 
@@ -121,6 +123,79 @@ func TestSalvageNeverShowsAnOlderState(t *testing.T) {
 			t.Errorf("%s: got %v, want an error with the remedy", place, err)
 		}
 	}
+}
+
+// withoutSeal returns the files as a kill leaves them, and the name of the current manifest.
+func withoutSeal(files entries) (_ entries, manifest string) {
+	maps.DeleteFunc(files, func(name string, _ []byte) bool { return filepath.Base(name) == "CLOSED" })
+	for name := range files {
+		if strings.HasPrefix(filepath.Base(name), "MANIFEST") {
+			manifest = max(manifest, name)
+		}
+	}
+	return files, manifest
+}
+
+// Pebble would take the damage for a torn write, and delete the table that the last record names.
+func TestDamagedManifestAfterAKillLosesNothing(t *testing.T) {
+	files, content := stored(t)
+	files, manifest := withoutSeal(files)
+	for back := 1; back <= len(files[manifest]); back++ {
+		files := changed(files, manifest, func(data []byte) []byte {
+			data[len(data)-back] ^= 1
+			return data
+		})
+		dir := restore(t, files)
+		if s, err := openPebble(dir); err == nil {
+			wantMost(t, s, content, 0)
+			ok(t, s.Close())
+		} else if !same(filesOf(t, dir), files) {
+			t.Errorf("byte -%d: Open has changed the files that it refuses with %v", back, err)
+		}
+	}
+}
+
+func TestMissingMarkerAfterAKillLosesNothing(t *testing.T) {
+	files, _ := stored(t)
+	files, _ = withoutSeal(files)
+	maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.Contains(name, "marker.manifest") })
+	dir := restore(t, files)
+	if _, err := openPebble(dir); err == nil || !same(filesOf(t, dir), files) {
+		t.Errorf("got %v, want an error and unchanged files", err)
+	}
+}
+
+func TestTornManifestOpens(t *testing.T) {
+	files, content := stored(t)
+	files, manifest := withoutSeal(files)
+	files = changed(files, manifest, func(data []byte) []byte { return append(data, data[:20]...) })
+	s := openPebble.must(t, restore(t, files))
+	defer s.Close()
+	wantMost(t, s, content, 0)
+}
+
+func FuzzIntactManifest(f *testing.F) {
+	f.Add(uint16(40_000), uint(32<<10+4), byte(1)) // the size of the chunk in the second block
+	f.Add(uint16(32<<10-10), uint(5), byte(0x80))  // zeros fill the first block
+	f.Fuzz(func(t *testing.T, size uint16, at uint, mask byte) {
+		var manifest bytes.Buffer
+		w := record.NewWriter(&manifest)
+		for _, size := range []int{int(size), 10} {
+			_, err := w.WriteRecord(bytes.Repeat([]byte{1}, size))
+			ok(t, err)
+		}
+		ok(t, w.Close())
+
+		data := manifest.Bytes()
+		at %= uint(len(data))
+		if !pebblestore.IntactManifest(data) || !pebblestore.IntactManifest(data[:at]) {
+			t.Error("a prefix of the manifest counts as damaged")
+		}
+		mayBePadding := data[at] == 0 && at%(32<<10) >= 32<<10-6
+		if data[at] ^= mask; mask != 0 && !mayBePadding && pebblestore.IntactManifest(data) {
+			t.Errorf("a change of byte %d was not noticed", at)
+		}
+	})
 }
 
 func TestFailedSalvageLosesNothing(t *testing.T) {

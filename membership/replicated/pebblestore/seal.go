@@ -45,12 +45,12 @@ func seal(dir string) {
 	}
 }
 
-// unseal compares the files with the seal, if there is one, and then removes it.
+// unseal compares the files with the seal, and then removes it. Without one, it checks only the manifest.
 func unseal(dir string) error {
 	path := filepath.Join(dir, sealName)
 	sealed, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil
+		return checkManifest(dir)
 	}
 	if err != nil {
 		return err
