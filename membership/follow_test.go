@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -65,6 +66,21 @@ func TestFollowerLearnsItsKeysWhenItsNodeHasJoined(t *testing.T) {
 		s.wantCurrent(a, 1, 2)
 		s.wantCurrent(b, 2)
 	})
+}
+
+func TestFirstChangeHasADeltaInEachLayout(t *testing.T) {
+	for _, layout := range []hashring.Layout{hashring.V1, hashring.Clusterluck} {
+		onSite(t, func(s *site) {
+			config := membership.Config{ID: "a", Join: []string{"a:7022"}}
+			config.Layout.Rule = layout
+			for before, after := range s.start("a", config).RingChanges(s.Context()) {
+				if _, err := hashring.Diff(before, after); err != nil || before.Len() != 0 {
+					s.Errorf("%v: got %v for a change from %d nodes", layout, err, before.Len())
+				}
+				break
+			}
+		})
+	}
 }
 
 // Two newcomers have only each other, and wait for a seed that never answers.
