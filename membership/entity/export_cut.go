@@ -116,7 +116,6 @@ func (c *cut) beginJournal(ctx context.Context) error {
 func (c *cut) scan(ctx context.Context, kind string) error {
 	var batch []admin.ExportedRow
 	var size int
-	seen := make(map[string]bool)
 	flush := func() error {
 		if err := c.journal.update(ctx); err != nil {
 			return err
@@ -131,11 +130,7 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 	}
 
 	var flushErr error
-	scanErr := admin.Client(c.admin).Scan(ctx, admin.Request{Kind: kind}, func(key string, state []byte) bool {
-		if seen[key] { // it was deleted and created again
-			return true
-		}
-		seen[key] = true
+	seen, scanErr := c.scanOnce(ctx, kind, func(key string, state []byte) bool {
 		batch = append(batch, admin.ExportedRow{Kind: kind, Row: admin.NewState{Key: []byte(key), State: state}})
 		size += len(key) + len(state)
 		if size >= scanBatchBytes {

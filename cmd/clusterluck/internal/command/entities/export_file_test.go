@@ -68,6 +68,18 @@ func TestRepetitionsThatLoseDataAreRefused(t *testing.T) {
 	}
 }
 
+// An earlier release wrote a key twice if that was deleted and created again during the export.
+func TestOnlyOneWholeExportMayRepeatAKey(t *testing.T) {
+	const first, last = `{"key":"k","state":1,"export":1}` + "\n", `{"key":"k","state":2,"total":2}` + "\n"
+	const whole = `{"key":"k","state":3,"export":1,"total":1}` + "\n"
+	for text, accepted := range map[string]bool{first + last: true, first + last + whole: false, whole + `{"key":"k","state":4}`: false} {
+		_, err := readExport(exportReader{partial: true}, text)
+		if refused := err != nil && strings.Contains(err.Error(), "another state"); refused == accepted {
+			t.Errorf("got %v for\n%s", err, text)
+		}
+	}
+}
+
 // The fixture was written by commit e4d690eb. Never regenerate it: a new format gets a new directory.
 func TestFormat1ExportOpens(t *testing.T) {
 	export, err := os.ReadFile("testdata/format1/export.ndjson")
