@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/preview"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/replicated"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -177,6 +179,24 @@ func TestOwnersAndPlanUseTheCopiesOfTheStore(t *testing.T) {
 		stdout, _, _ := command(t, "plan remove e", to(nodes[0])...)
 		if !strings.Contains(stdout, "With 4 replicas of each key") || strings.Contains(stdout, "ENTITY KIND") {
 			t.Errorf("plan prints:\n%s", stdout)
+		}
+	})
+}
+
+func TestOwnersOverHTTPOutlastASilentMember(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := formRing(t, "a", "b", "c", "d")
+		stores := startStores(t, nodes[:3]...)
+		script(t, nodes[0], cli.ExitOK, "call kv create 3\nwait --settled")
+		const token = "a-token-of-sufficient-length"
+		h := testenv.Must(clusterhttp.New(nodes[3], clusterhttp.Config{Token: token}))
+		for range 2 { // the second request uses the survey of the first
+			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/api/v1/owners?key=k", nil)
+			r.Header.Set("Authorization", "Bearer "+token)
+			if h.ServeHTTP(w, r); !strings.Contains(w.Body.String(), `"replicas"`) {
+				t.Errorf("got %s", w.Body)
+			}
+			stores[0].stop()
 		}
 	})
 }
