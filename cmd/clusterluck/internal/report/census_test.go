@@ -13,3 +13,23 @@ func TestRestartIsUnsafeAtTheStartOfADrain(t *testing.T) {
 		t.Errorf("got the risks %q for a draining host with states, want one", risks)
 	}
 }
+
+func TestRestartOfANodeWithAFailingStorage(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		missing []string
+		safe    bool
+	}{
+		{"the others serve", nil, true},
+		{"the quorum needs its reads", []string{"c"}, false},
+		{"it serves nothing", []string{"a", "c"}, true},
+	} {
+		store := membership.ReplicatedStats{Name: "kv", ID: "id", View: 1, Copies: 3, Nodes: []string{"a", "b", "c"}, Progress: 1, Missing: tt.missing}
+		full := store
+		full.StorageFault, full.Settling = "no space left on device", true
+		c := Census{{Node: "a", Replicated: []membership.ReplicatedStats{full}}, {Node: "b", Replicated: []membership.ReplicatedStats{store}}}
+		if risks := c.RestartRisks("a", nil); (len(risks) == 0) != tt.safe {
+			t.Errorf("%s: got the risks %q", tt.name, risks)
+		}
+	}
+}

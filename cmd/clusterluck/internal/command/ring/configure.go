@@ -84,7 +84,8 @@ func configure(ctx context.Context, e *app.Env, f *layoutFlags, yes bool) error 
 	}
 
 	if f.all.Changed("replicas") && len(stores) > 0 {
-		command := cli.Operands(stores[0].Name, fmt.Sprint(f.replicas))
+		const leastSafe = 3 // fewer copies survive no failure
+		command := cli.Operands(stores[0].Name, fmt.Sprint(max(f.replicas, leastSafe)))
 		return cli.Usagef("a replicated store ignores --replicas: run clusterluck store copies %s", command)
 	}
 
