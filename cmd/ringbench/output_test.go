@@ -158,5 +158,7 @@ func TestPlanRefusesAPoolWhoseHashItLacks(t *testing.T) {
 	if _, stderr := expect(t, 2, plan); !strings.Contains(stderr, "the pool has hash crc32") {
 		t.Errorf("got %q, want the cause", stderr)
 	}
-	expect(t, 0, plan+":hash=md5")
+	if _, stderr := expect(t, 0, plan+":hash=md5"); !strings.Contains(stderr, "the pool has hash crc32") {
+		t.Errorf("got %q, want a note", stderr)
+	}
 }

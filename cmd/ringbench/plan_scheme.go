@@ -117,6 +117,9 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: the pool has hash %s, not fnv1a_64 or md5",
 				t.Name, o.Scheme, escape.Terminal(t.UnknownHash))
 		}
+		if t.UnknownHash != "" {
+			e.note("%s: the pool has hash %s, so these figures are not those of its placement", t.Name, escape.Terminal(t.UnknownHash))
+		}
 		o, scheme = configured(t, o, scheme)
 	}
 	if err := memory.Check(algo.TableBytes(o, len(t.Nodes), t.Size().Weight)); err != nil {
