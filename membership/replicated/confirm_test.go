@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -91,6 +93,59 @@ func TestConcurrentSetsOfADistantClientSucceed(t *testing.T) {
 		}
 		writes.Wait()
 	})
+}
+
+func TestDistantClientSetsAKeyMoreOftenThanItHasTurns(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink("client", transporttest.Any, 60*time.Millisecond)
+		const count = 600
+		var writes sync.WaitGroup
+		for i := range count {
+			writes.Go(func() {
+				if err := client.Set(c.within(400*time.Millisecond), "k", fmt.Append(nil, i)); err != nil {
+					c.Error(err)
+				}
+			})
+			elapse(2 * time.Millisecond)
+		}
+		writes.Wait()
+
+		values, _, err := client.Get(c.Context(), "k")
+		if last := fmt.Append(nil, count-1); err != nil || !slices.ContainsFunc(values, func(v []byte) bool { return slices.Equal(v, last) }) {
+			c.Errorf("got %q and %v, want the last value among them", values, err)
+		}
+	})
+}
+
+func TestOnlyASuccessReplacesWaitingOverwrites(t *testing.T) {
+	for _, succeeds := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			var o overwrites
+			var writes sync.WaitGroup
+			var sent, replaced atomic.Int32
+			for i := range writesPerKey + 3 {
+				writes.Go(func() {
+					wasReplaced, _ := o.run(t.Context(), "k", func() bool {
+						sent.Add(1)
+						elapse(time.Second)
+						return succeeds || i < writesPerKey
+					})
+					if wasReplaced {
+						replaced.Add(1)
+					}
+				})
+				elapse(time.Millisecond)
+			}
+			writes.Wait()
+
+			want := map[bool]int32{true: 2, false: 0}[succeeds]
+			if replaced.Load() != want || sent.Load() != writesPerKey+3-want || len(o.keys) > 0 {
+				t.Errorf("%d were sent and %d replaced, and %d keys remain; want %d replaced", sent.Load(), replaced.Load(), len(o.keys), want)
+			}
+		})
+	}
 }
 
 // The writes of a client that has died or stalled hold all turns of their key, and wait for their confirmations.

@@ -113,7 +113,29 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 // raise stores the new deadline of some cells on a quorum, before the given time unless that is 0.
 func (x *extension) raise(l limit, v *activeView, stored []byte, cells record.Record, before uint64) error {
 	r := x.startMerge(v, v.ReplicasOf(stored), disk.Amend(stored, record.Raise, cells))
-	defer r.close()
+	finish := func(l limit) error {
+		err := awaitRaise(l, r, before)
+		if err == nil && before != 0 {
+			x.confirm(l.ctx, stored, cells, before)
+		}
+		return err
+	}
+
+	err := finish(l)
+	if err != nil && l.ctx.Err() != nil {
+		// The new deadline is on its way, and would stay unconfirmed if the extension ended with its caller.
+		go func() {
+			defer r.close()
+			_ = finish(limit{x.life, l.deadline})
+		}()
+		return err
+	}
+	r.close()
+	return err
+}
+
+// awaitRaise returns nil once a quorum has stored the deadlines of a round, before the given time unless that is 0.
+func awaitRaise(l limit, r *round[disk.Result], before uint64) error {
 	if err := r.awaitQuorum(l); err != nil {
 		return err
 	}
@@ -124,25 +146,29 @@ func (x *extension) raise(l limit, v *activeView, stored []byte, cells record.Re
 	}
 	if !r.g.MetBy(inTime) {
 		_ = r.linger(l, clockPatience, func(from views.Replica) bool { // a round without accept has no error
-			return !r.g.MetBy(inTime) && !v.peers[from].merges.failing.Load()
+			return !r.g.MetBy(inTime) && !r.v.peers[from].merges.failing.Load()
 		})
 	}
 	if !r.g.MetBy(inTime) {
 		return errTooLate
 	}
-
-	if before != 0 {
-		x.confirmSoon(stored, cells, before)
-	}
 	return nil
 }
 
-// confirmSoon stores that the extension has succeeded, in the background. The values live without that too, but
-// after their confirmed deadline an extension would need all replicas.
-func (x *extension) confirmSoon(stored []byte, cells record.Record, before uint64) {
+// confirm stores that the extension has succeeded. The values live without that too, but after their confirmed
+// deadline an extension would need all replicas. So only a small gain is confirmed after the call has returned.
+func (x *extension) confirm(ctx context.Context, stored []byte, cells record.Record, before uint64) {
 	op := disk.Amend(stored, record.Confirm, cells)
 	if x.deadline-before > smallGain || before < shift(x.now(), x.clock.offset)+2*smallGain {
-		go x.confirmDeadline(op)
+		confirmed := make(chan struct{})
+		go func() {
+			defer close(confirmed)
+			x.confirmDeadline(op)
+		}()
+		select {
+		case <-confirmed:
+		case <-ctx.Done():
+		}
 		return
 	}
 

@@ -113,6 +113,57 @@ func TestExtendNeedsOnlyAMajority(t *testing.T) {
 	})
 }
 
+// The next extension comes after the first deadline, and cannot ask all replicas.
+func TestExtendIsConfirmedWithoutItsCaller(t *testing.T) {
+	const lifetime = time.Minute
+	for name, extend := range map[string]func(*cluster){
+		"it gives up": func(c *cluster) {
+			ctx, cancel := context.WithCancel(c.Context())
+			c.intercept(func(_ string, r transport.RequestInfo) error {
+				if r.Event == eventMerge {
+					cancel()
+				}
+				return nil
+			})
+			_, _ = c.store("n1").Extend(ctx, "k", time.Now().Add(lifetime))
+			elapse(time.Second)
+		},
+		"its machine fails": func(c *cluster) { c.wantExtend(c.store("n1"), "k", lifetime, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenarioWith(t, options{nodes: 3, pace: defaultPace}, func(c *cluster) {
+				c.setFor("n1", "k", "milk", 10*time.Second)
+				c.delayLink(transporttest.Any, transporttest.Any, 5*time.Millisecond)
+				extend(c)
+				c.Partition("n1")
+				c.kill("n1")
+
+				elapse(15 * time.Second)
+				c.wantExtend(c.store("n2"), "k", lifetime, true)
+			})
+		})
+	}
+}
+
+// All replicas have a deadline that nobody has confirmed, and no write follows the handoff.
+func TestAllReplicasConfirmADeadlineAfterAHandoff(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.setFor("n1", "k", "milk", 10*time.Second)
+		m := c.store("n1").member.Load()
+		r, err := m.get(c.Context(), "k")
+		c.ok(err)
+		v, stored := m.view(), []byte(c.storageKey("k"))
+		cells, _ := r.Raised(deadlineOf(time.Now().Add(time.Hour)), v.Number)
+		defer m.startMerge(v, v.ReplicasOf(stored), disk.Amend(stored, record.Raise, cells)).close()
+
+		elapse(10 * time.Second)
+		c.join("n4", "n1")
+		c.settle("n1")
+		elapse(2 * testPace.minViewTime)
+		c.wantExtend(c.store("n1"), "k", 2*time.Hour, true)
+	})
+}
+
 func TestFrequentExtendsShareAConfirmation(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		const lifetime, renewals = 12 * time.Second, 50
@@ -431,5 +482,22 @@ func TestImportTakesAKeyAboveTheLimits(t *testing.T) {
 				c.Errorf("%s: got %d values and %v, want %d", key, len(got), err, len(values))
 			}
 		}
+	})
+}
+
+// Each replica has accepted another import, so the merged record fits in no message.
+func TestClearRemovesAKeyThatIsTooLargeToRead(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		m, stored := c.store("n1").member.Load(), []byte(c.storageKey("k"))
+		for nonce := range uint64(3) {
+			v := m.view()
+			r := record.Record{{Actor: record.Actor{Nonce: 1 + nonce}, Count: 1, Stamp: v.Number, Value: make([]byte, 6*MaxSize)}}
+			merge := m.startMerge(v, v.ReplicasOf(stored), disk.Operation{Key: stored, Record: r.Encode()})
+			c.ok(merge.awaitQuorum(newLimit(c.Context())))
+			merge.close()
+		}
+
+		c.ok(c.store("n1").Clear(c.Context(), "k"))
+		c.want("n2", "k")
 	})
 }

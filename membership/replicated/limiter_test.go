@@ -63,14 +63,25 @@ func (l limited) wantLimit(least, most int) {
 const ms = time.Millisecond
 
 func TestLimiterBoundsTheWait(t *testing.T) {
-	for deadline, want := range map[time.Duration]time.Duration{time.Minute: maxWait, time.Second: 200 * ms} {
+	for deadline, want := range map[time.Duration]time.Duration{time.Minute: maxWait, time.Second: 500 * ms} {
 		withLimiter(t, func(l limited) {
 			l.limit = 0
-			start := time.Now()
-			if err := l.request(deadline, 0, nil); !errors.Is(err, ErrOverloaded) || time.Since(start) != want {
-				l.Errorf("got %v after %v, want a refusal after %v", err, time.Since(start), want)
-			}
+			l.wantRefusal(deadline, want)
 		})
+	}
+
+	withLimiter(t, func(l limited) {
+		l.limit, l.inProgress = 1, 1
+		l.overload()
+		l.wantRefusal(time.Second, 200*ms)
+	})
+}
+
+func (l limited) wantRefusal(deadline, after time.Duration) {
+	l.Helper()
+	start := time.Now()
+	if err := l.request(deadline, 0, nil); !errors.Is(err, ErrOverloaded) || time.Since(start) != after {
+		l.Errorf("got %v after %v, want a refusal after %v", err, time.Since(start), after)
 	}
 }
 
@@ -134,6 +145,16 @@ func TestLimiterGrowsWithTheThroughput(t *testing.T) {
 		l.round(1, time.Minute, 100*ms, nil)
 		l.wantLimit(firstLimit, firstLimit)
 		if refused := l.round(2000, time.Minute, 200*ms, nil); refused > 0 {
+			l.Errorf("%d requests were refused without any delay", refused)
+		}
+	})
+}
+
+// No place becomes free within a fifth of the deadline.
+func TestLimiterAdmitsABurstWithALongRoundTrip(t *testing.T) {
+	withLimiter(t, func(l limited) {
+		l.round(1, time.Minute, 60*ms, nil)
+		if refused := l.round(2000, 250*ms, 60*ms, nil); refused > 0 {
 			l.Errorf("%d requests were refused without any delay", refused)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -244,6 +245,39 @@ func TestGoodputOfADistantCluster(t *testing.T) {
 	})
 }
 
+// One section has no quorum, and a client keeps reading a key of it.
+func TestDamagedSectionIsNoOverload(t *testing.T) {
+	scenarioWith(t, options{nodes: 3, pace: defaultPace}, func(c *cluster) {
+		client := c.addClient("client")
+		c.skipMerges("n2")
+		c.add("n1", "k", "milk")
+		c.kill("n3")
+		c.storages["n1"].flip(c.storageKey("k"), 30, 1)
+		c.wantUnavailable("n1", "k")
+		c.intercept(nil)
+		c.delayLink(transporttest.Any, transporttest.Any, time.Millisecond)
+
+		var requests sync.WaitGroup
+		var failed atomic.Int64
+		for i := range 400 {
+			requests.Go(func() { _, _, _ = client.Get(c.Context(), "k") })
+			if key := fmt.Sprint(i); views.SectionOf(c.storageKey(key)) != views.SectionOf(c.storageKey("k")) {
+				requests.Go(func() {
+					ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+					defer cancel()
+					if _, _, err := client.Get(ctx, key); err != nil {
+						failed.Add(1)
+					}
+				})
+			}
+			elapse(25 * time.Millisecond)
+		}
+		if requests.Wait(); failed.Load() > 0 {
+			c.Errorf("%d reads of other sections have failed", failed.Load())
+		}
+	})
+}
+
 // However many requests wait for replicas that are down, each must say so.
 func TestOutageIsNoOverload(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
@@ -313,7 +347,8 @@ func TestPopularKeyOfAClientDelaysNoOther(t *testing.T) {
 		for c.ownerOf(other) != c.ownerOf("popular") {
 			other += "k"
 		}
-		c.ok(client.Set(c.Context(), "popular", nil))
+		_, version, err := client.Get(c.Context(), "popular")
+		c.ok(err)
 		for _, storage := range c.storages {
 			storage.inject(storageFaults{writeDelay: 30 * time.Millisecond})
 		}
@@ -322,7 +357,7 @@ func TestPopularKeyOfAClientDelaysNoOther(t *testing.T) {
 		defer writes.Wait()
 		for range 4 * firstLimit {
 			writes.Go(func() {
-				if err := client.Set(c.Context(), "popular", nil); err != nil {
+				if err := client.Delete(c.Context(), "popular", version); err != nil {
 					c.Error(err)
 				}
 			})

@@ -223,3 +223,27 @@ func TestLossAdviceNamesNoNodeThatRuns(t *testing.T) {
 		}
 	})
 }
+
+// The only recent disk has lost a record, which an old backup of another has.
+func TestOutdatedDiskServesADamagedSection(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.fill("n1")
+		elapse(time.Second)
+		backup := c.backUp("n1")
+		c.add("n1", "later", "tea")
+		c.awaitReclaimed()
+
+		survivor := c.backUp("n3")
+		delete(survivor, c.storageKey("k0"))
+		c.kill("n1", "n2", "n3")
+		c.restore("n3", survivor)
+		c.restore("n1", backup)
+		c.restore("n2", nil)
+		c.WaitAgree()
+		if report := c.acceptLoss("n3"); !strings.Contains(report, "1.6% have only outdated copies") {
+			c.Errorf("got the report %q", report)
+		}
+		c.settle("n1")
+		c.wantFilled("n2")
+	})
+}

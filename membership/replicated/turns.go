@@ -11,8 +11,9 @@ import (
 // record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes (rule 9).
 const writesPerKey = 8
 
-// forwardsPerKey limits the writes of one key that a client has in flight. They wait for their turns at a member, so
-// without a limit a popular key would take all of the client's places. A larger one only hides the round trip.
+// forwardsPerKey limits the other writes of one key that a client has in flight; see [overwrites]. They wait for their
+// turns at a member, so without a limit a popular key would take all of the client's places. A larger one only hides the
+// round trip.
 const forwardsPerKey = 4 * writesPerKey
 
 // turns makes further writes of a key wait, in the order of their arrival. The zero value is ready to use.
@@ -46,7 +47,11 @@ func (t *turns) take(ctx context.Context, key string, n int) error {
 		err = ctx.Err()
 	}
 	t.exit(key)
-	return fmt.Errorf("%w: earlier writes of the key have not finished: %w", ErrOverloaded, err)
+	return noTurnError(err)
+}
+
+func noTurnError(cause error) error {
+	return fmt.Errorf("%w: earlier writes of the key have not finished: %w", ErrOverloaded, cause)
 }
 
 // end ends a turn.

@@ -16,7 +16,7 @@ func EpochStart(view uint64) uint64 { return Epoch(view) * EpochLength }
 type Holder struct {
 	Survives bool // its node has answered, and still has that disk
 	Outdated bool // the disk may have values whose tombstones are gone
-	Filled   bool // the disk had received the whole range
+	Filled   bool // the disk had received the whole range, and has not lost part of it
 }
 
 // A Salvage says how much of a range survives.
