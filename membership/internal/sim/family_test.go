@@ -121,6 +121,17 @@ func TestForkRegressions(t *testing.T) {
 	}
 }
 
+// A node rejects a Meet because its disk is full, and later founds a ring for a command (I30).
+func TestFoundingOwesNothingToARejectedMeet(t *testing.T) {
+	plan, err := sim.Draw(8086317584).Keep("8,15,18,24")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, failure := sim.Play(plan, nil); failure != nil {
+		t.Error(failure)
+	}
+}
+
 // saved returns a plan from testdata. Its file is named for the family and the seed that it was minimized from.
 func saved(t *testing.T, name string) sim.Plan {
 	t.Helper()

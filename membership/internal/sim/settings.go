@@ -29,6 +29,9 @@ type founding struct {
 func (r *Run) checkFounding(h *world.Host, v *view, c *world.Cause) {
 	switch m := c.Msg.(type) {
 	case nil:
+		if c.Err != nil && v.node.Alone() {
+			v.founding.hosts = false // the node could not save the ring, so it has rejected the Meet
+		}
 	case *message.Meet:
 		if own := v.node.Ring(); own != "" && m.Ring != "" && m.Ring != own {
 			break // the node rejects it, so a later founding owes nothing to its sender
