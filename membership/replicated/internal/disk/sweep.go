@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 )
 
-// Sweep replaces each record with the part that the replica self keeps in v. If it finds a surplus, it calls mayDrop
+// Sweep replaces records with the part that the replica self keeps in v. If it finds a surplus, it calls mayDrop
 // once, and reports whether it has kept the surplus because of that.
 func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (keptSurplus bool, err error) {
 	at, mayDrop := v.FenceOf(self), sync.OnceValue(mayDrop)
@@ -26,30 +26,51 @@ func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (kep
 		return data, err
 	}
 
-	for from, end := views.PositionKey(0), views.PositionKey(views.EndOfRing); from < end && err == nil; {
-		var changes []Operation
-		from, err = d.walk(at, from, end, func(_ *State, e entry) (bool, error) {
-			kept, err := keep(Operation{Key: e.stored}, e.data)
-			if len(kept) != len(e.data) {
-				changes = append(changes, Operation{Key: bytes.Clone(e.stored)})
-			}
-			return true, err
-		})
+	for _, r := range d.rangesToSweep(v, self) {
+		for from, end := views.PositionKey(r.From), views.PositionKey(r.To); from < end && err == nil; {
+			var changes []Operation
+			from, err = d.walk(at, from, end, func(_ *State, e entry) (bool, error) {
+				kept, err := keep(Operation{Key: e.stored}, e.data)
+				if len(kept) != len(e.data) {
+					changes = append(changes, Operation{Key: bytes.Clone(e.stored)})
+				}
+				return true, err
+			})
 
-		switch {
-		case err != nil, !slices.ContainsFunc(changes, isSurplus):
-		case mayDrop():
-			err = d.forgetFormer(at)
-		default:
-			changes, keptSurplus = slices.DeleteFunc(changes, isSurplus), true
+			switch {
+			case err != nil, !slices.ContainsFunc(changes, isSurplus):
+			case mayDrop():
+				err = d.forgetFormer(at)
+			default:
+				changes, keptSurplus = slices.DeleteFunc(changes, isSurplus), true
+			}
+			if err == nil {
+				// A write may have changed a record since the walk, so the update decides again.
+				err = d.update(at, changes, func(_ *State, i int, data []byte) ([]byte, error) { return keep(changes[i], data) })
+			}
+			err = cmp.Or(err, d.life.Err())
 		}
-		if err == nil {
-			// A write may have changed a record since the walk, so the update decides again.
-			err = d.update(at, changes, func(_ *State, i int, data []byte) ([]byte, error) { return keep(changes[i], data) })
-		}
-		err = cmp.Or(err, d.life.Err())
 	}
 	return keptSurplus, err
+}
+
+// rangesToSweep returns the whole ring in a steady view. A handoff should end soon, so it leaves the tombstones to the
+// view that follows it.
+func (d *Disk) rangesToSweep(v *views.Map, self views.Replica) (ranges views.Ranges) {
+	if v.Steady() {
+		return ranges.Append(0, views.EndOfRing)
+	}
+	return d.surplusRanges(v, self)
+}
+
+// surplusRanges returns the spans of other replicas in which the disk may have records.
+func (d *Disk) surplusRanges(v *views.Map, self views.Replica) (ranges views.Ranges) {
+	for _, span := range v.Spans {
+		if !slices.Contains(span.All, self) && d.HasRecords(span.From, span.To) {
+			ranges = ranges.Append(span.From, span.To)
+		}
+	}
+	return ranges
 }
 
 func (d *Disk) forgetFormer(at views.Fence) error {
@@ -81,11 +102,7 @@ func (d *Disk) Surplus(at views.Fence, _ struct{}) (surplus Surplus, err error) 
 		return surplus, errStarting
 	}
 
-	for _, span := range v.Spans {
-		if !slices.Contains(span.All, s.Self()) && d.HasRecords(span.From, span.To) {
-			surplus.Records = surplus.Records.Append(span.From, span.To)
-		}
-	}
+	surplus.Records = d.surplusRanges(v, s.Self())
 	if s.Former != nil {
 		surplus.Complete, err = s.Former.RangesOn(s.Self())
 	}
