@@ -17,5 +17,5 @@ func (s *Storage) StartFlush() error {
 	return err
 }
 
-// IntactManifest parses a manifest.
-var IntactManifest = intactManifest
+// IntactChunks parses a manifest.
+var IntactChunks = intactChunks

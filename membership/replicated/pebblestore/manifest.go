@@ -1,9 +1,10 @@
 package pebblestore
 
-// After a crash there is no seal. A crash can cut the manifest's last chunk short, but changes none of its bytes.
-// The chunks are those of a log, without the number of the log and the synced offset.
+// After a crash there is no seal. A crash can cut the manifest's last chunk short, or leave zeros in its place, but
+// changes none of its bytes. The chunks are those of a log, without the number of the log and the synced offset.
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -27,10 +28,18 @@ func checkManifest(dir string) error {
 	}
 
 	data, err := os.ReadFile(db.ManifestFilename)
-	if err == nil && !intactManifest(data) {
-		return fmt.Errorf("the file %q has a wrong checksum%.0w", filepath.Base(db.ManifestFilename), errManifest)
+	if err != nil {
+		return nil // likewise
 	}
-	return nil
+	name := filepath.Base(db.ManifestFilename)
+	switch rest := data[intactChunks(data):]; {
+	case len(rest) == 0:
+		return nil
+	case len(rest) < len(data) && mayBeTorn(rest):
+		// Damage can look the same, so a salvage keeps the tables that the rest may name.
+		return fmt.Errorf("the file %q ends within a record%.0w", name, errDamaged)
+	}
+	return fmt.Errorf("the file %q has a wrong checksum%.0w", name, errManifest)
 }
 
 // checkUnused fails if a directory without a manifest has data, which a new database would delete.
@@ -44,34 +53,31 @@ func checkUnused(dir string) error {
 	return err
 }
 
-// intactManifest reports whether data is a prefix of a valid manifest.
-func intactManifest(data []byte) bool {
-	for at := 0; at+manifestHeader <= len(data); {
+// intactChunks returns the length of the intact chunks at the start of a manifest.
+func intactChunks(data []byte) (at int) {
+	for at < len(data) {
 		if room := logBlock - at%logBlock; room < manifestHeader {
 			at += room
 			continue
 		}
-
-		sum, end := binary.LittleEndian.Uint32(data[at:]), at+manifestHeader+int(binary.LittleEndian.Uint16(data[at+4:]))
-		rest := data[at+manifestHeader-1:] // the checksum covers the type
-		if end > len(data) {
-			return !startsWithChunk(rest, sum) // if it does, the size has changed
+		size := chunkSize(data[at:])
+		if at+size > len(data) || masked(crc32.Checksum(data[at+manifestHeader-1:at+size], castagnoli)) != binary.LittleEndian.Uint32(data[at:]) {
+			return at
 		}
-		if masked(crc32.Checksum(data[at+manifestHeader-1:end], castagnoli)) != sum {
-			return false
-		}
-		at = end
+		at += size
 	}
-	return true
+	return len(data)
 }
 
-// startsWithChunk reports whether some prefix of data has the given checksum.
-func startsWithChunk(data []byte, sum uint32) bool {
-	var crc uint32
-	for i := range data {
-		if crc = crc32.Update(crc, castagnoli, data[i:i+1]); masked(crc) == sum {
-			return true
-		}
+// chunkSize returns the size that the chunk at the start of data claims to have, with its header.
+func chunkSize(data []byte) int {
+	if len(data) < manifestHeader {
+		return manifestHeader
 	}
-	return false
+	return manifestHeader + int(binary.LittleEndian.Uint16(data[4:]))
+}
+
+// mayBeTorn reports whether a crash could have left the rest of a manifest, which starts with an invalid chunk.
+func mayBeTorn(rest []byte) bool {
+	return chunkSize(rest) > len(rest) || len(bytes.TrimLeft(rest, "\x00")) == 0
 }

@@ -8,13 +8,16 @@ package pebblestore
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"iter"
 	"math/bits"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -59,6 +62,45 @@ func logNumber(name string) (number uint64, isLog bool) {
 	digits, isLog := strings.CutSuffix(name, ".log")
 	number, err := strconv.ParseUint(digits, 10, 64)
 	return number, isLog && err == nil
+}
+
+// checkLastLog fails if the last log has an intact batch after damage. Each batch is synced before the next, so that
+// is no torn write, although Pebble would take it for one, and drop the rest.
+func checkLastLog(dir string) error {
+	entries, _ := os.ReadDir(dir) // opening the database creates it, or reports the fault
+	var name string
+	var last uint64
+	for _, e := range entries {
+		if number, isLog := logNumber(e.Name()); isLog && number >= last {
+			name, last = e.Name(), number
+		}
+	}
+	if name == "" {
+		return nil
+	}
+
+	data, err := readSkippingBadSectors(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	clear(data[:firstGap(data, uint32(last))])
+	for range intactBatches(data, uint32(last)) {
+		return fmt.Errorf("the file %q has an unreadable batch%.0w", name, errDamaged)
+	}
+	return nil
+}
+
+// firstGap returns the position at which the intact chunks at the start of a log end.
+func firstGap(data []byte, number uint32) (at int) {
+	for at < len(data) {
+		room := logBlock - at%logBlock
+		_, _, size := parseChunk(data[at:min(at+room, len(data))], number)
+		if size == 0 && room >= longHeader {
+			return at
+		}
+		at += cmp.Or(size, room)
+	}
+	return len(data)
 }
 
 // repairLog copies the intact batches of a log into a new one, and returns the last.

@@ -138,8 +138,9 @@ func withoutSeal(files entries) (_ entries, manifest string) {
 
 // Pebble would take the damage for a torn write, and delete the table that the last record names.
 func TestDamagedManifestAfterAKillLosesNothing(t *testing.T) {
-	files, content := stored(t)
+	files, _ := stored(t)
 	files, manifest := withoutSeal(files)
+	table := largest(files, ".sst")
 	for back := 1; back <= len(files[manifest]); back++ {
 		files := changed(files, manifest, func(data []byte) []byte {
 			data[len(data)-back] ^= 1
@@ -147,8 +148,10 @@ func TestDamagedManifestAfterAKillLosesNothing(t *testing.T) {
 		})
 		dir := restore(t, files)
 		if s, err := openPebble(dir); err == nil {
-			wantMost(t, s, content, 0)
 			ok(t, s.Close())
+			if kept := strings.Replace(table, "replicated.db", "replicated.db.damaged", 1); !bytes.Equal(filesOf(t, dir)[kept], files[table]) {
+				t.Errorf("byte -%d: the table is gone", back)
+			}
 		} else if !same(filesOf(t, dir), files) {
 			t.Errorf("byte -%d: Open has changed the files that it refuses with %v", back, err)
 		}
@@ -165,16 +168,30 @@ func TestMissingMarkerAfterAKillLosesNothing(t *testing.T) {
 	}
 }
 
+func TestDamagedLogAfterAKillLosesOneBatch(t *testing.T) {
+	files, content := stored(t)
+	files, _ = withoutSeal(files)
+	files = changed(files, largest(files, ".log"), func(data []byte) []byte {
+		data[len(data)-20_000] ^= 1
+		return data
+	})
+	s := openPebble.must(t, restore(t, files))
+	defer s.Close()
+	wantMost(t, s, content, 20)
+}
+
 func TestTornManifestOpens(t *testing.T) {
 	files, content := stored(t)
 	files, manifest := withoutSeal(files)
-	files = changed(files, manifest, func(data []byte) []byte { return append(data, data[:20]...) })
-	s := openPebble.must(t, restore(t, files))
-	defer s.Close()
-	wantMost(t, s, content, 0)
+	for _, tail := range [][]byte{files[manifest][:20], make([]byte, 60)} {
+		files := changed(files, manifest, func(data []byte) []byte { return append(data, tail...) })
+		s := openPebble.must(t, restore(t, files))
+		wantMost(t, s, content, 0)
+		ok(t, s.Close())
+	}
 }
 
-func FuzzIntactManifest(f *testing.F) {
+func FuzzIntactChunks(f *testing.F) {
 	f.Add(uint16(40_000), uint(32<<10+4), byte(1)) // the size of the chunk in the second block
 	f.Add(uint16(32<<10-10), uint(5), byte(0x80))  // zeros fill the first block
 	f.Fuzz(func(t *testing.T, size uint16, at uint, mask byte) {
@@ -188,11 +205,11 @@ func FuzzIntactManifest(f *testing.F) {
 
 		data := manifest.Bytes()
 		at %= uint(len(data))
-		if !pebblestore.IntactManifest(data) || !pebblestore.IntactManifest(data[:at]) {
-			t.Error("a prefix of the manifest counts as damaged")
+		if pebblestore.IntactChunks(data) != len(data) || pebblestore.IntactChunks(data[:at]) > int(at) {
+			t.Error("got a wrong length for the manifest or its prefix")
 		}
 		mayBePadding := data[at] == 0 && at%(32<<10) >= 32<<10-6
-		if data[at] ^= mask; mask != 0 && !mayBePadding && pebblestore.IntactManifest(data) {
+		if data[at] ^= mask; mask != 0 && !mayBePadding && pebblestore.IntactChunks(data) > int(at) {
 			t.Errorf("a change of byte %d was not noticed", at)
 		}
 	})

@@ -5,6 +5,7 @@ package pebblestore
 // records the checksums of those files in a seal, and Open treats a file that differs from it as damaged.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -45,12 +46,15 @@ func seal(dir string) {
 	}
 }
 
-// unseal compares the files with the seal, and then removes it. Without one, it checks only the manifest.
+// checkUnsealed finds the damage that the manifest and the last log show by themselves.
+func checkUnsealed(dir string) error { return cmp.Or(checkManifest(dir), checkLastLog(dir)) }
+
+// unseal compares the files with the seal, if there is one, and then removes it.
 func unseal(dir string) error {
 	path := filepath.Join(dir, sealName)
 	sealed, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return checkManifest(dir)
+		return checkUnsealed(dir)
 	}
 	if err != nil {
 		return err
@@ -82,6 +86,9 @@ func unseal(dir string) error {
 		return fmt.Errorf(text, changed[0], errDamaged)
 	}
 
+	if err := checkUnsealed(dir); err != nil { // the seal does not show damage that has preceded it
+		return err
+	}
 	if err := os.Remove(path); err != nil {
 		return err
 	}
