@@ -13,6 +13,16 @@ import (
 
 func TestServiceStopsTheStoreLast(t *testing.T) {
 	store := New(newMemory(nil))
+	flushAtStop(t, store, store.Init)
+}
+
+func TestServiceStopsASupervisedStoreLast(t *testing.T) {
+	store := New(newMemory(nil))
+	flushAtStop(t, store, genserver.Supervise(genserver.Group{Children: []genserver.Child{{Name: "child", Init: store.Init}}}))
+}
+
+// flushAtStop runs a service whose other server writes to the store when it stops.
+func flushAtStop(t *testing.T, store *Store, init func(context.Context, *genserver.Server) error) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	flush := func(error) {
@@ -29,7 +39,7 @@ func TestServiceStopsTheStoreLast(t *testing.T) {
 		Node: membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()},
 		HTTP: "off",
 		Servers: map[string]func(context.Context, *genserver.Server) error{
-			"kv": store.Init,
+			"kv": init,
 			"buffer": func(_ context.Context, s *genserver.Server) error {
 				s.OnStop(flush)
 				return nil

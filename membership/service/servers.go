@@ -24,6 +24,7 @@ type runningServer struct {
 	*genserver.Server
 	ended     <-chan struct{} // closed once it handles no more messages, before its OnStop functions run
 	cleanedUp chan struct{}   // closed once those have returned
+	hasStore  bool            // it runs a replicated store, or supervises one
 }
 
 // attachNode runs before the node takes traffic.
@@ -65,11 +66,13 @@ func (s *service) initServers() error {
 	for len(s.pending) > 0 {
 		p := s.pending[0]
 		s.pending = s.pending[1:]
+		stores := len(s.node.Replicated())
 		p.proceed <- true
 		<-p.done
 		if p.err != nil {
 			return p.err
 		}
+		p.server.hasStore = len(s.node.Replicated()) > stores
 		s.servers = append(s.servers, &p.server)
 		go s.watchServer(&p.server)
 	}
