@@ -90,6 +90,15 @@ func safeID(text string) string { return shorten(escape(text), 48) }
 // safeLine is safeID for an address or an error, which is rarely useful in part.
 func safeLine(text string) string { return shorten(escape(text), 400) }
 
+// safeAdvice is safeLine for an error that has a remedy. It cuts only the end, because a step must not lose its condition.
+func safeAdvice(text string) string {
+	const limit = 1000
+	if runes := []rune(escape(text)); len(runes) > limit {
+		return string(runes[:limit]) + "..."
+	}
+	return escape(text)
+}
+
 // escape replaces backslashes, invalid UTF-8 and unprintable characters, such as terminal
 // controls and bidirectional overrides, with escape sequences.
 func escape(text string) string {
