@@ -119,6 +119,33 @@ func TestDistantClientSetsAKeyMoreOftenThanItHasTurns(t *testing.T) {
 	})
 }
 
+func TestSetsToASilentMemberDoNotDelayLaterOnes(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.Partition(c.ownerOf("k"))
+		var writes sync.WaitGroup
+		defer writes.Wait()
+		for range 2 * writesPerKey {
+			writes.Go(func() { _ = client.Set(c.Context(), "k", nil) })
+		}
+		elapse(3 * time.Second)
+		c.ok(client.Set(c.within(time.Second), "k", nil))
+	})
+}
+
+// The bubble would panic if the member's goroutine outlasted it.
+func TestStopEndsTheWaitForAConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, options{nodes: 3})
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink(c.ownerOf("k"), "client", time.Second)
+		go client.Set(c.Context(), "k", nil)
+		elapse(100 * time.Millisecond)
+	})
+}
+
 func TestOnlyASuccessReplacesWaitingOverwrites(t *testing.T) {
 	for _, succeeds := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

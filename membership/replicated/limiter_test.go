@@ -203,6 +203,18 @@ func TestLimiterFallsAfterFailures(t *testing.T) {
 	}
 }
 
+func TestLimiterIgnoresDeadlinesThatNoRequestCanMeet(t *testing.T) {
+	withLimiter(t, func(l limited) {
+		l.round(10, 50*ms, 50*ms, context.DeadlineExceeded)
+		l.wantLimit(firstLimit, firstLimit)
+
+		l.round(1, time.Second, 60*ms, nil)
+		elapse(calmTime / 2)
+		l.round(10, 100*ms, 100*ms, context.DeadlineExceeded)
+		l.wantLimit(firstLimit, firstLimit)
+	})
+}
+
 // The keys that time out have no quorum, or their member has said why they fail.
 func TestLimiterIgnoresTheTimeoutsOfSomeKeys(t *testing.T) {
 	withLimiter(t, func(l limited) {

@@ -100,23 +100,34 @@ func (o *overwrites) await(ctx context.Context, w *overwrite) error {
 func (o *overwrites) leave(key string, w *overwrite, written bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	k := o.keys[key]
 	if written {
 		for _, earlier := range w.earlier {
 			earlier.decide(overwriteReplaced)
 		}
-	} else {
-		k.waiting = append(w.earlier, k.waiting...)
+	} else if startNewest(w.earlier) { // they go first, or newer writes that fail could starve them
+		return
 	}
 
-	waiting := slices.DeleteFunc(k.waiting, func(w *overwrite) bool { return w.state == overwriteGone })
+	k := o.keys[key]
+	started := startNewest(k.waiting)
 	k.waiting = nil
-	if last := len(waiting) - 1; last >= 0 {
-		waiting[last].earlier = waiting[:last]
-		waiting[last].decide(overwriteInFlight)
-	} else if k.inFlight--; k.inFlight == 0 {
+	if !started {
+		k.inFlight--
+	}
+	if k.inFlight == 0 {
 		delete(o.keys, key)
 	}
+}
+
+// startNewest lets the newest write that still waits take the place of the others, and reports whether there is one.
+func startNewest(writes []*overwrite) bool {
+	writes = slices.DeleteFunc(writes, func(w *overwrite) bool { return w.state == overwriteGone })
+	last := len(writes) - 1
+	if last >= 0 {
+		writes[last].earlier = writes[:last]
+		writes[last].decide(overwriteInFlight)
+	}
+	return last >= 0
 }
 
 func (w *overwrite) decide(state overwriteState) {
