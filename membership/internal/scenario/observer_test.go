@@ -109,6 +109,10 @@ func (a *audience) observe(c *membership.Cluster) *observer {
 	changes := c.RingChanges(context.Background())
 	go func() {
 		for before, after := range changes {
+			if o.ring.Len() == 0 { // it has the options of the first real ring, so that Diff accepts the two
+				empty, _ := hashring.New(after.Options())
+				o.ring = empty.Snapshot()
+			}
 			if !before.Equal(o.ring) {
 				o.errorf("the ring changes do not form a chain")
 			}
