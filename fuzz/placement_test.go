@@ -173,9 +173,9 @@ func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
 					states, gone = append(states, a.Clone()), append(gone, i)
 				}
 			}
-			for _, want := range slices.Backward(gone) {
-				if i, err := a.Add(); i != want || err != nil {
-					return fmt.Sprintf("Add = %d, %v, want %d, the last that left", i, err, want)
+			for at, last := range slices.Backward(gone) {
+				if i, err := a.Add(); i != last || err != nil {
+					return fmt.Sprintf("Add = %d, %v, want %d, the last that left", i, err, last)
 				}
 				for _, h := range hashes(salt) {
 					if got, want := a.Locate(h), states[at].Locate(h); got != want {
