@@ -82,12 +82,12 @@ func plot(data []byte) ([]byte, error) {
 		chart.XAxis.Labels[i] = fmt.Sprintf("%gx", load)
 	}
 	chart.YAxis[0] = charts.YAxisOption{
-		Title: "goodput, % of the capacity", Min: charts.Ptr(0.0), Max: charts.Ptr(120.0), LabelCount: 7,
+		Title: "goodput, % of the capacity", Min: new(0.0), Max: new(120.0), LabelCount: 7,
 		ValueFormatter: func(v float64) string { return fmt.Sprintf("%.0f", v) },
 	}
 
 	// The legend is a column, because a browser's font may be wider than the one that the layout assumes.
-	chart.Legend.Vertical = charts.Ptr(true)
+	chart.Legend.Vertical = new(true)
 	chart.Legend.Offset = charts.OffsetStr{Left: "640", Top: "110"}
 	chart.Padding.Right = 280
 

@@ -21,17 +21,18 @@ import (
 
 // askTwemproxy uses the Redis protocol, which unlike memcached's allows an empty key.
 func askTwemproxy(ctx context.Context, dir string, c golden.Case, keys []string) ([]int, error) {
-	config := fmt.Sprintf("pool:\n  listen: %s\n  redis: true\n  distribution: ketama\n", filepath.Join(dir, "proxy.sock"))
+	var config strings.Builder
+	fmt.Fprintf(&config, "pool:\n  listen: %s\n  redis: true\n  distribution: ketama\n", filepath.Join(dir, "proxy.sock"))
 	if c.Hash != "" {
-		config += fmt.Sprintf("  hash: %s\n", c.Hash)
+		fmt.Fprintf(&config, "  hash: %s\n", c.Hash)
 	}
 	if c.Tag != "" {
-		config += fmt.Sprintf("  hash_tag: %q\n", c.Tag)
+		fmt.Fprintf(&config, "  hash_tag: %q\n", c.Tag)
 	}
 	if c.Down != nil {
-		config += "  auto_eject_hosts: true\n  server_failure_limit: 1\n  server_retry_timeout: 3600000\n"
+		config.WriteString("  auto_eject_hosts: true\n  server_failure_limit: 1\n  server_retry_timeout: 3600000\n")
 	}
-	config += "  servers:\n"
+	config.WriteString("  servers:\n")
 	var servers stubs
 	defer servers.close()
 	for i, id := range c.Nodes {
@@ -43,7 +44,7 @@ func askTwemproxy(ctx context.Context, dir string, c golden.Case, keys []string)
 			network, addr = "unix", filepath.Join(dir, filepath.Base(path))
 			server = fmt.Sprintf("%s:%d", path, c.Weight(i))
 		}
-		config += "    - " + server + "\n"
+		config.WriteString("    - " + server + "\n")
 		serve := func(l net.Listener) { serveRedis(l, i) }
 		if c.Failed(i) {
 			serve = hangUp
@@ -53,7 +54,7 @@ func askTwemproxy(ctx context.Context, dir string, c golden.Case, keys []string)
 		}
 	}
 	// By default, the statistics port listens on all addresses.
-	conn, stop, err := startProxy(ctx, dir, config, "nutcracker", "-c", "proxy.conf", "-a", "127.0.0.1", "-s", "25002", "-o", "/dev/stderr")
+	conn, stop, err := startProxy(ctx, dir, config.String(), "nutcracker", "-c", "proxy.conf", "-a", "127.0.0.1", "-s", "25002", "-o", "/dev/stderr")
 	if err != nil {
 		return nil, err
 	}
@@ -153,15 +154,15 @@ http {
 `
 
 func askNginx(ctx context.Context, dir string, c golden.Case, keys []string) ([]int, error) {
-	var upstream string
+	var upstream strings.Builder
 	var servers stubs
 	defer servers.close()
 	for i, id := range c.Nodes {
 		if c.Failed(i) {
-			upstream += fmt.Sprintf("server %s weight=%d down;\n", id, c.Weight(i))
+			fmt.Fprintf(&upstream, "server %s weight=%d down;\n", id, c.Weight(i))
 			continue
 		}
-		upstream += fmt.Sprintf("server %s weight=%d;\n", id, c.Weight(i))
+		fmt.Fprintf(&upstream, "server %s weight=%d;\n", id, c.Weight(i))
 		network, addr := "tcp", id
 		if strings.HasPrefix(strings.ToLower(id), "unix:") {
 			network, addr = "unix", filepath.Join(dir, id[len("unix:"):])
@@ -173,7 +174,7 @@ func askNginx(ctx context.Context, dir string, c golden.Case, keys []string) ([]
 			return nil, err
 		}
 	}
-	conn, stop, err := startProxy(ctx, dir, fmt.Sprintf(nginxConfig, upstream), "nginx", "-p", dir, "-c", "proxy.conf", "-e", "stderr")
+	conn, stop, err := startProxy(ctx, dir, fmt.Sprintf(nginxConfig, upstream.String()), "nginx", "-p", dir, "-c", "proxy.conf", "-e", "stderr")
 	if err != nil {
 		return nil, err
 	}

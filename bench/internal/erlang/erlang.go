@@ -87,17 +87,18 @@ func start(erl, name, run, port string, args ...string) (*child.Child, error) {
 
 // ask sends a benchmark command to the client node, and parses the want numbers of its answer.
 func (n *Nodes) ask(limit time.Duration, want int, work string, args ...int) ([]float64, error) {
-	line := work
+	var line strings.Builder
+	line.WriteString(work)
 	for _, a := range args {
-		line += " " + strconv.Itoa(a)
+		line.WriteString(" " + strconv.Itoa(a))
 	}
-	answer, err := n.client.Ask(line, limit+slack)
+	answer, err := n.client.Ask(line.String(), limit+slack)
 	if err != nil {
 		return nil, err
 	}
 	words := strings.Fields(answer)
 	if len(words) != want+1 || words[0] != "ok" {
-		return nil, fmt.Errorf("erl answered %q to %q", answer, line)
+		return nil, fmt.Errorf("erl answered %q to %q", answer, line.String())
 	}
 	out := make([]float64, want)
 	for i, w := range words[1:] {

@@ -2,6 +2,7 @@ package nodehost
 
 import (
 	"runtime/metrics"
+	"slices"
 	"time"
 )
 
@@ -35,12 +36,12 @@ func (m *loadMeter) next() Load {
 // longestSince returns the lower edge of the highest bucket of h that has grown since it had the counts
 // before, which may be nil. The buckets are in seconds.
 func longestSince(before []uint64, h *metrics.Float64Histogram) time.Duration {
-	for i := len(h.Counts) - 1; i >= 0; i-- {
+	for i, count := range slices.Backward(h.Counts) {
 		var earlier uint64
 		if before != nil {
 			earlier = before[i]
 		}
-		if h.Counts[i] > earlier {
+		if count > earlier {
 			seconds := max(h.Buckets[i], 0) // the first edge is minus infinity
 			return time.Duration(seconds * float64(time.Second))
 		}

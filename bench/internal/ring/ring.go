@@ -149,8 +149,7 @@ func (m *member) build(nodes []string, limit time.Duration) {
 // nodewise returns the time to add all nodes one by one. If the build was stopped, it extrapolates linearly. That is a lower
 // bound, because each further node sorts more points than the previous ones.
 func (m *member) nodewise() (took time.Duration, stopped bool) {
-	var slow *peer.SlowError
-	if errors.As(m.err, &slow) {
+	if slow, ok := errors.AsType[*peer.SlowError](m.err); ok {
 		return m.took * time.Duration(slow.All) / time.Duration(max(slow.Done, 1)), true
 	}
 	return m.took, false

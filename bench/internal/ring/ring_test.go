@@ -49,7 +49,7 @@ func TestUpdatesAreUndone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &member{Peer: peer.Peer{Name: "hashring", Kind: peer.Ours}, pl: h}
+	m := &member{Name: "hashring", Kind: peer.Ours, pl: h}
 	for _, what := range []string{"add", "remove"} {
 		a, undo, ok := change(m, what)
 		if !ok {
