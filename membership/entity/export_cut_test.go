@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 	"sync"
@@ -189,36 +190,107 @@ func TestInterruptedImportInMemoryHasEachMessageOnce(t *testing.T) {
 		b.pause()
 		stop(b)
 	}
+	crash := func(b *bank, id string) {
+		b.Kill(id)
+		node := b.Restart(id)
+		elapse(30 * time.Second) // the node has no seed, so its host would start in a ring of its own
+		b.start(node)
+	}
+	moveAndCrash := func(b *bank) {
+		move(b)
+		elapse(2 * time.Second)
+		crash(b, "n1")
+	}
+	restartAndCrash := func(b *bank) {
+		b.succeed(b.Add("n3").Meet(b.t.Context(), b.Node("n1").Addr()))
+		b.start(b.Node("n3"))
+		stop(b)
+		b.start(b.Node("n1"))
+		elapse(2 * time.Second)
+		crash(b, "n3")
+	}
 	for name, tt := range map[string]struct {
 		done      int // the number of values before the interruption
 		meanwhile func(*bank)
 	}{
-		"move after the states":     {10, move},
-		"move after some messages":  {15, move},
-		"stop after the states":     {10, stop},
-		"stop after some messages":  {15, stop},
-		"stop after their delivery": {15, deliverAndStop},
-		"long delay":                {10, func(*bank) { elapse(61 * time.Minute) }},
+		"move after the states":        {10, move},
+		"move after some messages":     {15, move},
+		"stop after the states":        {10, stop},
+		"stop after some messages":     {15, stop},
+		"stop after their delivery":    {15, deliverAndStop},
+		"move and crash":               {10, moveAndCrash},
+		"move and crash with messages": {15, moveAndCrash},
+		"restart and crash":            {15, restartAndCrash},
+		"long delay":                   {10, func(*bank) { elapse(61 * time.Minute) }},
+	} {
+		for _, overwrite := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", overwrite ", overwrite), func(t *testing.T) {
+				withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+					b.pause()
+					b.importAll(backup[:tt.done], overwrite)
+					tt.meanwhile(b)
+					elapse(2 * time.Second)
+					b.importAll(backup, overwrite)
+					b.wantTotalAfterDelivery(20)
+				})
+			})
+		}
+	}
+}
+
+func (b *bank) importAll(values []entity.Exported, overwrite bool) {
+	for _, x := range values {
+		_, err := b.admin().Import(b.t.Context(), x.Kind, []entity.Item[any]{{Key: x.Key, State: x}}, entity.ImportOptions{Overwrite: overwrite})
+		b.succeed(err)
+	}
+}
+
+func (b *bank) wantTotalAfterDelivery(want int) {
+	b.t.Helper()
+	b.resume()
+	elapse(15 * time.Second)
+	if total, err := b.exportedTotal(b.admin()); total != want || err != nil {
+		b.t.Errorf("got a total of %d, with the error %v, want %d", total, err, want)
+	}
+}
+
+// The receiver's state comes from an import, but has the effect of the message by now.
+func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
+	var before, during, after []entity.Exported
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		export := func(a entity.Admin) (values []entity.Exported) {
+			for x, err := range a.Export(t.Context(), []string{"account"}, entity.ExportOptions{}) {
+				b.succeed(err)
+				values = append(values, x)
+			}
+			return values
+		}
+		b.deposit("a", 10, 10)
+		b.deposit("b", 10, 10)
+		before = export(b.admin())
+		pay := sync.OnceFunc(func() { b.pay("a", "b", 5) })
+		during = export(b.throughRelay(func(event string, _ admin.Request) {
+			if event == admin.JournalEvent {
+				pay()
+			}
+		}))
+		after = export(b.admin())
+	})
+
+	for name, fill := range map[string]func(*bank){
+		"a later export": func(b *bank) { b.importAll(after, false) },
+		"a delivery": func(b *bank) {
+			b.importAll(before, false)
+			b.pay("a", "b", 5)
+			elapse(time.Second)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-				restore := func(values []entity.Exported) {
-					for _, x := range values {
-						_, err := b.admin().Import(t.Context(), x.Kind, []entity.Item[any]{{Key: x.Key, State: x}}, entity.ImportOptions{})
-						b.succeed(err)
-					}
-				}
+				fill(b)
 				b.pause()
-				restore(backup[:tt.done])
-				tt.meanwhile(b)
-				elapse(2 * time.Second)
-				restore(backup)
-
-				b.resume()
-				elapse(15 * time.Second)
-				if total, err := b.exportedTotal(b.admin()); total != 20 || err != nil {
-					t.Errorf("got a total of %d, with the error %v, want 20", total, err)
-				}
+				b.importAll(during, false)
+				b.wantTotalAfterDelivery(20)
 			})
 		})
 	}

@@ -128,6 +128,7 @@ func needsReceipt(r *Run) bool {
 // addReceiptLocked records the run of a message.
 func (c *memoryCommitter) addReceiptLocked(r *Run) {
 	now := time.Now()
+	c.meta.Imported = 0
 	switch {
 	case r.Invocation.Store != "":
 		c.meta.AddRow(r.Invocation.Message, now)

@@ -11,10 +11,10 @@ import (
 
 // This file implements [Committer.Replace], [Committer.Delete] and [Committer.Erase] in both modes.
 
-func (c *memoryCommitter) Replace(_ context.Context, s Snapshot, _ *dedup.Meta) error {
+func (c *memoryCommitter) Replace(_ context.Context, s Snapshot, exported *dedup.Meta) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.committed = s
+	c.committed, c.meta.Imported = s, exported.Imported
 	s.SaveAlarms(&c.meta)
 	c.mode.Alarms.Set(c.key, 0) // an alarm that keeps its time would also keep its backoff
 	c.mode.Alarms.Set(c.key, s.Alarm)
@@ -22,7 +22,7 @@ func (c *memoryCommitter) Replace(_ context.Context, s Snapshot, _ *dedup.Meta) 
 }
 
 func (c *memoryCommitter) Delete(ctx context.Context, s Snapshot) error {
-	return c.Replace(ctx, s, nil)
+	return c.Replace(ctx, s, new(dedup.Meta))
 }
 
 func (c *memoryCommitter) Erase(ctx context.Context, s Snapshot) error {

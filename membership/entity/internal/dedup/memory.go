@@ -65,6 +65,7 @@ func (m *Meta) DropReceipts() {
 
 // MergeReceipts adds the receipts of other, which belongs to a second state of the same key.
 func (m *Meta) MergeReceipts(other Meta) {
+	m.Imported = 0 // the other state may have received messages
 	m.expired = max(m.expired, other.expired)
 	m.rows.Written = max(m.rows.Written, other.rows.Written)
 	m.rows.Hashes = slices.Concat(other.rows.Hashes, m.rows.Hashes)

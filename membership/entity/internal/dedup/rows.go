@@ -50,8 +50,11 @@ func (m *Meta) AddRow(id string, now time.Time) {
 	m.rows.keepLast(maxRows)
 }
 
-// TrimForStore drops the rows that a store does not need, which it would write with each commit.
-func (m *Meta) TrimForStore() { m.rows.keepLast(maxImportedRows) }
+// TrimForStore drops the entries that a store does not need, which it would write with each commit.
+func (m *Meta) TrimForStore() {
+	m.rows.keepLast(maxImportedRows)
+	m.Imported = 0
+}
 
 func (r *consumedRows) keepLast(n int) {
 	r.Hashes = r.Hashes[max(len(r.Hashes)-n*rowHashLen, 0):]

@@ -39,6 +39,9 @@ type Holder interface {
 
 	// State returns the committed state that the holder keeps in memory.
 	State() string
+
+	// Meta returns the encoded metadata of that state.
+	Meta() string
 }
 
 // Check reports whether key could be acquired now, were it not active already. If not, another
@@ -105,6 +108,20 @@ func (t *Table) Peek(key string) (state string, active, ok bool) {
 		return "", false, true
 	}
 	return t.committedStateLocked(e), e.held, true
+}
+
+// PeekMeta returns the encoded metadata of a key in memory mode, which is empty if it has none.
+func (t *Table) PeekMeta(key string) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch e := t.lookupLocked(key); {
+	case e == nil:
+		return ""
+	case e.held:
+		return t.holders[e].Meta()
+	default:
+		return e.meta
+	}
 }
 
 // DormantMeta returns the encoded metadata of a key. It reports false unless the key is dormant.

@@ -34,6 +34,9 @@ func (m *merge) Preempt() {}
 // State returns the result so far.
 func (m *merge) State() string { return m.state }
 
+// Meta returns none, because that of two states is not ready before their merge.
+func (m *merge) Meta() string { return "" }
+
 // addDuplicateLocked schedules the merge of a second state into e, after its entity has stopped.
 func (t *Table) addDuplicateLocked(e *entry, d duplicate) {
 	if d.state != "" && !e.tombstone() {

@@ -87,7 +87,7 @@ func (x *Dispatcher) Adopt(parcel []protocol.ParcelMessage) bool {
 	return true
 }
 
-// Reattach queues the messages of a parcel that no other host has taken.
+// Reattach queues messages regardless of the limits, such as those of a parcel that no other host has taken.
 func (x *Dispatcher) Reattach(parcel []protocol.ParcelMessage) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
