@@ -59,6 +59,21 @@ func TestStoresIgnoresTheSizesOfEmptyNodes(t *testing.T) {
 	}
 }
 
+func TestZonesOfAnOlderViewAreNoProblem(t *testing.T) {
+	census := storeCensus(func(node string, s *membership.ReplicatedStats) {
+		if s.Balanced = true; node == "a" {
+			s.VitalZones = []string{"east"}
+		} else {
+			s.View++
+		}
+	})
+	for _, p := range clusterhttp.Diagnose(nil, census) {
+		if p.Type == "replicated-zones" {
+			t.Errorf("got %q", p.Text)
+		}
+	}
+}
+
 func TestProblemsOfAStore(t *testing.T) {
 	for want, change := range map[string]func(string, *membership.ReplicatedStats){
 		// The leader's last poll is older than the reports of b and c.
