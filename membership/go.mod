@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.27.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270108204029-cfe99047a959
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270108204029-cfe99047a959
+	github.com/clusterluck/clusterluck v0.0.0-20270109092336-27bafa92b8da
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270109092336-27bafa92b8da
 	github.com/fxamacker/cbor/v2 v2.10.0
 	github.com/zeebo/xxh3 v1.2.1
 	golang.org/x/text v0.45.0
