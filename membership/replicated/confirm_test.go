@@ -74,7 +74,7 @@ func TestAbandonedWritesGiveUpTheirTurns(t *testing.T) {
 		}
 		writes.Wait()
 		c.want(member, "k", "first")
-		c.ok(c.store(member).Set(c.within(time.Second), "k", []byte("next")))
+		c.ok(c.store(member).Set(c.within(confirmPatience/2), "k", []byte("next")))
 	})
 }
 

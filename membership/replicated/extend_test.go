@@ -157,6 +157,8 @@ func TestAllReplicasConfirmADeadlineAfterAHandoff(t *testing.T) {
 		defer m.startMerge(v, v.ReplicasOf(stored), disk.Amend(stored, record.Raise, cells)).close()
 
 		elapse(10 * time.Second)
+		c.awaitReclaimed()
+		elapse(3 * testPace.minViewTime) // the store is idle now
 		c.join("n4", "n1")
 		c.settle("n1")
 		elapse(2 * testPace.minViewTime)
