@@ -74,6 +74,9 @@ func TestLimiterBoundsTheWait(t *testing.T) {
 		l.limit, l.inProgress = 1, 1
 		l.overload()
 		l.wantRefusal(time.Second, 200*ms)
+
+		l.overloadSince = time.Now().Add(calmTime - probeCycle) // a probe begins
+		l.wantRefusal(time.Second, 200*ms)
 	})
 }
 
