@@ -206,11 +206,14 @@ func (c *replicaClocks) note(v *activeView, node string, m measurement) {
 	c.table.Store(next)
 }
 
-// median returns the median of the known offsets of some replicas. If that lies between two of them, the clocks of
+// median returns the median of the current offsets of some replicas. If that lies between two of them, the clocks of
 // the other nodes decide, and then the caller's.
 func (t clockTable) median(replicas []views.Replica, caller int64) int64 {
 	var ofReplicas, ofAll []int64
 	for node, c := range t.nodes {
+		if !c.current {
+			continue
+		}
 		if slices.ContainsFunc(replicas, func(r views.Replica) bool { return r.Node == node }) {
 			ofReplicas = append(ofReplicas, c.offset)
 		}

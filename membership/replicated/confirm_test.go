@@ -119,6 +119,54 @@ func TestDistantClientSetsAKeyMoreOftenThanItHasTurns(t *testing.T) {
 	})
 }
 
+func TestOverlappingSetsOfLargeValuesFitTheirKey(t *testing.T) {
+	for _, size := range []int{MaxSize / 5, MaxSize * 3 / 5} {
+		scenario(t, 3, func(c *cluster) {
+			client := c.addClient("client")
+			c.ok(client.Set(c.Context(), "k", nil))
+			c.Network().Change("client", transporttest.Any, func(f *transporttest.Faults) {
+				f.Buffer, f.DelayMin, f.DelayMax = 64<<20, 60*time.Millisecond, 60*time.Millisecond
+			})
+			var writes sync.WaitGroup
+			for i := range 20 {
+				writes.Go(func() {
+					if err := client.Set(c.Context(), "k", make([]byte, size>>(i%5/4))); err != nil {
+						c.Error(err)
+					}
+				})
+				elapse(5 * time.Millisecond)
+			}
+			writes.Wait()
+		})
+	}
+}
+
+// The writes of a client that has lost its power would fill a lane.
+func TestSilentClientDoesNotBlockOtherKeys(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client, member := c.addClient("client"), c.ownerOf("k")
+		var keys []string
+		for i := 0; len(keys) < firstLimit; i++ {
+			if key := fmt.Sprint(i); c.ownerOf(key) == member {
+				keys = append(keys, key)
+				c.add(member, key, "milk")
+			}
+		}
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.store(member).member.Load().limiterOf("k", true).limit = firstLimit
+		c.delayLink(member, "client", time.Minute)
+
+		var writes sync.WaitGroup
+		defer elapse(requestTimeout)
+		defer writes.Wait()
+		for _, key := range keys {
+			writes.Go(func() { _ = client.Set(c.Context(), key, nil) })
+		}
+		elapse(50 * time.Millisecond)
+		c.ok(c.store(member).Set(c.within(time.Second), "k", nil))
+	})
+}
+
 func TestSetsToASilentMemberDoNotDelayLaterOnes(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		client := c.addClient("client")
@@ -154,7 +202,7 @@ func TestOnlyASuccessReplacesWaitingOverwrites(t *testing.T) {
 			var sent, replaced atomic.Int32
 			for i := range writesPerKey + 3 {
 				writes.Go(func() {
-					wasReplaced, _ := o.run(t.Context(), "k", func() bool {
+					wasReplaced, _ := o.run(t.Context(), "k", 1, func() bool {
 						sent.Add(1)
 						elapse(time.Second)
 						return succeeds || i < writesPerKey

@@ -48,9 +48,13 @@ type extension struct {
 
 // extend gives the values of a key at least the given deadline, and reports whether it has any.
 func (m *member) extend(ctx context.Context, key string, deadline uint64, clock *clockCheck) (found bool, _ error) {
+	held, err := m.limiterOf(key, true).enter(ctx)
+	if err != nil {
+		return false, err
+	}
 	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
 	l, failures := newLimit(ctx), 0
-	err := m.inStore(l, func(v *activeView) error {
+	err = m.inStore(l, func(v *activeView) error {
 		if !v.Upgraded() {
 			return errNoAmendments
 		}
@@ -60,8 +64,12 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 		}
 
 		// The first failures are those of a race. Later ones last until a replica returns, or a deadline passes.
-		if failures++; failures > 3 && (!sleep(ctx, retryPause) || l.err() != nil) {
-			return fmt.Errorf("%w: %w", err, l.err())
+		if failures++; failures > 3 {
+			held.leave(err) // such a wait is no load, and must not keep other keys waiting
+			held = place{}
+			if !sleep(ctx, retryPause) || l.err() != nil {
+				return fmt.Errorf("%w: %w", err, l.err())
+			}
 		}
 		if err == errTooLate {
 			err = x.reconcile(l, v)
@@ -71,6 +79,7 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 		}
 		return err
 	})
+	held.leave(err)
 	return x.found && err == nil, err
 }
 

@@ -401,6 +401,78 @@ func checkDeadlines(c *cluster, stores map[string]*Store) {
 	}
 }
 
+// The node's own clock jumps while n3 is down, so the last measurement of n3 says nothing.
+func TestClockOfASilentNodeIsForgottenAfterAJump(t *testing.T) {
+	const jump = 3_600_000
+	v := &activeView{Map: &views.Map{Sorted: []views.Replica{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}}}}
+	var clocks replicaClocks
+	for _, r := range v.Sorted {
+		clocks.note(v, r.Node, measurement{})
+	}
+	clocks.note(v, "n2", measurement{jump, jump})
+	clocks.note(v, "n1", measurement{})
+	if got := clocks.load().median(v.Sorted, jump); got != jump {
+		t.Errorf("got the offset %d, want %d, on which n2 and the caller agree", got, jump)
+	}
+}
+
+func TestImportNeedsAMajorityOfClocksToSkipAKey(t *testing.T) {
+	scenarioWith(t, options{nodes: 3, skews: map[string]time.Duration{"n1": time.Hour}}, func(c *cluster) {
+		c.kill("n3")
+		c.restart("n1")
+		elapse(20 * time.Second)
+		entry := Entry{"k", []Value{{[]byte("milk"), time.Now().Add(time.Minute)}}}
+		if written, err := c.store("n1").Import(c.Context(), entry, false); !written || err != nil {
+			c.Errorf("got %v and %v", written, err)
+		}
+		c.want("n2", "k", "milk")
+	})
+}
+
+// The first two members are slow, so the Extend is repeated without its clock, and that attempt is slow too.
+func TestSuccessfulExtendSparesALaterValue(t *testing.T) {
+	scenario(t, 5, func(c *cluster) {
+		client, owners := c.addClient("client"), c.Node("n1").BalancedOwners("k", 3)
+		c.ok(client.SetUntil(c.Context(), "k", nil, time.Now().Add(time.Minute)))
+		c.delayLink("client", owners[0], 3*time.Second)
+		c.delayLink("client", owners[1], 5*time.Millisecond)
+		var calls atomic.Int32
+		c.intercept(func(from string, r transport.RequestInfo) error {
+			if from == owners[1] && r.Event == eventRead && calls.Add(1) == 1 {
+				c.delayLink("client", owners[1], 3*time.Second)
+			}
+			return nil
+		})
+		c.wantExtend(client, "k", time.Hour, true)
+		c.setFor(owners[2], "k", "brief", 10*time.Second)
+		elapse(11 * time.Second)
+		c.want(owners[2], "k")
+	})
+}
+
+// n3 is down, and the clock of n2 has passed the deadline, so each Extend waits for n3 in vain.
+func TestWaitingExtendsRefuseNoOtherWrite(t *testing.T) {
+	scenarioWith(t, options{nodes: 3, skews: map[string]time.Duration{"n2": time.Hour}}, func(c *cluster) {
+		s := c.store("n1")
+		c.setFor("n1", "k", "milk", time.Minute)
+		c.kill("n3")
+		elapse(10 * time.Second)
+		var renewals sync.WaitGroup
+		defer renewals.Wait()
+		for range 12 {
+			renewals.Go(func() {
+				if _, err := s.Extend(c.Context(), "k", time.Now().Add(time.Hour)); !errors.Is(err, errTooLate) {
+					c.Errorf("got %v, want %v", err, errTooLate)
+				}
+			})
+			elapse(time.Second)
+		}
+		c.ok(s.Set(c.within(time.Second), c.findKey("n1", func(key string, owners []string) bool {
+			return key != "k" && owners[0] == c.ownerOf("k")
+		}), nil))
+	})
+}
+
 func TestSlowLinkKeepsDeadlinesExact(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		s := c.addClient("front")

@@ -18,11 +18,21 @@ type overwrites struct {
 }
 
 type keyOverwrites struct {
-	inFlight int
-	waiting  []*overwrite // oldest first
+	taken   int          // of writesPerKey turns
+	waiting []*overwrite // oldest first
+}
+
+// turnsFor returns the number of turns that a Set or a Clear takes. The values in flight may all become siblings,
+// so each takes its share of [MaxSize].
+func turnsFor(q keyRequest) int {
+	if len(q.Values) == 0 {
+		return 1
+	}
+	return max(1, (len(q.Values[0].Data)*writesPerKey+MaxSize-1)/MaxSize)
 }
 
 type overwrite struct {
+	turns   int // once it is in flight, enough for each of earlier too
 	state   overwriteState
 	decided chan struct{} // closed when it no longer waits
 	earlier []*overwrite  // those that it replaces, once it is in flight
@@ -38,8 +48,8 @@ const (
 )
 
 // run calls send, unless a later write of the key replaces this one first. It waits up to requestTimeout for either.
-func (o *overwrites) run(ctx context.Context, key string, send func() (written bool)) (replaced bool, _ error) {
-	w, waits := o.enter(key)
+func (o *overwrites) run(ctx context.Context, key string, turns int, send func() (written bool)) (replaced bool, _ error) {
+	w, waits := o.enter(key, turns)
 	if waits {
 		if err := o.await(ctx, w); err != nil {
 			return false, err
@@ -55,7 +65,7 @@ func (o *overwrites) run(ctx context.Context, key string, send func() (written b
 	return false, nil
 }
 
-func (o *overwrites) enter(key string) (w *overwrite, waits bool) {
+func (o *overwrites) enter(key string, turns int) (w *overwrite, waits bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.keys == nil {
@@ -67,11 +77,11 @@ func (o *overwrites) enter(key string) (w *overwrite, waits bool) {
 		o.keys[key] = k
 	}
 
-	if k.inFlight < writesPerKey {
-		k.inFlight++
-		return &overwrite{state: overwriteInFlight}, false
+	if len(k.waiting) == 0 && k.taken+turns <= writesPerKey {
+		k.taken += turns
+		return &overwrite{turns: turns, state: overwriteInFlight}, false
 	}
-	w = &overwrite{decided: make(chan struct{})}
+	w = &overwrite{turns: turns, decided: make(chan struct{})}
 	k.waiting = append(k.waiting, w)
 	return w, true
 }
@@ -100,34 +110,39 @@ func (o *overwrites) await(ctx context.Context, w *overwrite) error {
 func (o *overwrites) leave(key string, w *overwrite, written bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	k := o.keys[key]
+	k.taken -= w.turns
 	if written {
 		for _, earlier := range w.earlier {
 			earlier.decide(overwriteReplaced)
 		}
-	} else if startNewest(w.earlier) { // they go first, or newer writes that fail could starve them
-		return
+	} else {
+		k.startNewest(w.earlier) // they go first, or newer writes that fail could starve them
 	}
 
-	k := o.keys[key]
-	started := startNewest(k.waiting)
-	k.waiting = nil
-	if !started {
-		k.inFlight--
-	}
-	if k.inFlight == 0 {
+	k.waiting = k.startNewest(k.waiting)
+	if k.taken == 0 {
 		delete(o.keys, key)
 	}
 }
 
-// startNewest lets the newest write that still waits take the place of the others, and reports whether there is one.
-func startNewest(writes []*overwrite) bool {
+// startNewest lets the newest write that still waits take the place of the others. If too few turns are free, it
+// returns them all.
+func (k *keyOverwrites) startNewest(writes []*overwrite) (waiting []*overwrite) {
 	writes = slices.DeleteFunc(writes, func(w *overwrite) bool { return w.state == overwriteGone })
-	last := len(writes) - 1
-	if last >= 0 {
-		writes[last].earlier = writes[:last]
-		writes[last].decide(overwriteInFlight)
+	turns := 0
+	for _, w := range writes {
+		turns = max(turns, w.turns)
 	}
-	return last >= 0
+	last := len(writes) - 1
+	if last < 0 || k.taken+turns > writesPerKey {
+		return writes
+	}
+
+	k.taken += turns
+	writes[last].turns, writes[last].earlier = turns, writes[:last]
+	writes[last].decide(overwriteInFlight)
+	return nil
 }
 
 func (w *overwrite) decide(state overwriteState) {
