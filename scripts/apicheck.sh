@@ -86,7 +86,8 @@ dirs=$(libraries "$tmp/release")
 {
 	for dir in $dirs; do compare "$tmp/release" "$dir"; done
 	literals "$tmp/release"
-	comm -23 "$tmp/old.usage" "$tmp/new.usage" | sed 's/$/: removed/'
+	# The flags of a removed subcommand go with it.
+	comm -23 "$tmp/old.usage" "$tmp/new.usage" | awk '!(gone && index($0, gone " -") == 1) { gone = $0; print $0 ": removed" }'
 } >"$tmp/changes"
 unnamed <"$tmp/changes" >"$tmp/breaks"
 if [ -s "$tmp/breaks" ]; then
