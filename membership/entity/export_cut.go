@@ -27,11 +27,14 @@ type cut struct {
 	journal *exportJournal
 	initial messageSet // the stored messages before the states were read
 	final   messageSet // those that were exported
+
+	states map[string]map[string]bool // the exported keys of each kind in memory
 }
 
 // exportCut exports the kinds with handlers in some stores, and some kinds in memory.
 func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []string) error {
 	c := &cut{exporter: x, stores: stores, inMemory: inMemory, hold: newExportHold(x.admin, x.wait())}
+	c.states = make(map[string]map[string]bool)
 	defer c.hold.release()
 
 	err := x.awaitMessages(ctx, inMemory)
@@ -114,16 +117,20 @@ func (c *cut) beginJournal(ctx context.Context) error {
 
 // scan exports the states of a kind in memory.
 func (c *cut) scan(ctx context.Context, kind string) error {
+	c.states[kind] = make(map[string]bool)
+	emit := func(row admin.ExportedRow) error {
+		c.states[kind][string(row.Row.Key)] = len(row.Row.State) > 0
+		return c.emit(row)
+	}
+
 	var batch []admin.ExportedRow
 	var size int
 	flush := func() error {
 		if err := c.journal.update(ctx); err != nil {
 			return err
 		}
-		for _, row := range c.journal.undoSends(batch) {
-			if err := c.emit(row); err != nil {
-				return err
-			}
+		if err := forEach(c.journal.undoSends(batch), emit); err != nil {
+			return err
 		}
 		batch, size = batch[:0], 0
 		return nil
@@ -148,7 +155,7 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 	// A key that has deleted its state with a send is no longer in the table.
 	for key, before := range c.journal.before {
 		if key.kind == kind && !seen[key.key] {
-			if err := c.emit(before.Row); err != nil {
+			if err := emit(before.Row); err != nil {
 				return err
 			}
 		}
@@ -193,6 +200,8 @@ func (c *cut) exportMessages(ctx context.Context) error {
 		// The receiver's store gets the effect of the message, so an import into that store must skip it.
 		m := row.Row.Message
 		m.Store = cmp.Or(c.storeOf[row.Kind], m.Store)
+		states, inMemory := c.states[row.Kind]
+		m.NewKey = inMemory && !states[string(row.Row.Key)]
 		return c.emit(row)
 	})
 }

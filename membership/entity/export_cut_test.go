@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -254,9 +255,9 @@ func (b *bank) wantTotalAfterDelivery(want int) {
 	}
 }
 
-// The receiver's state comes from an import, but has the effect of the message by now.
-func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
-	var before, during, after []entity.Exported
+// exportsOfAPayment returns the exports before, during and after a payment of 5 from a to the given key. The
+// keys a and b begin with 10 each.
+func exportsOfAPayment(t *testing.T, to string) (before, during, after []entity.Exported) {
 	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		export := func(a entity.Admin) (values []entity.Exported) {
 			for x, err := range a.Export(t.Context(), []string{"account"}, entity.ExportOptions{}) {
@@ -268,7 +269,7 @@ func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
 		b.deposit("a", 10, 10)
 		b.deposit("b", 10, 10)
 		before = export(b.admin())
-		pay := sync.OnceFunc(func() { b.pay("a", "b", 5) })
+		pay := sync.OnceFunc(func() { b.pay("a", to, 5) })
 		during = export(b.throughRelay(func(event string, _ admin.Request) {
 			if event == admin.JournalEvent {
 				pay()
@@ -276,22 +277,68 @@ func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
 		}))
 		after = export(b.admin())
 	})
+	return before, during, after
+}
 
-	for name, fill := range map[string]func(*bank){
-		"a later export": func(b *bank) { b.importAll(after, false) },
-		"a delivery": func(b *bank) {
-			b.importAll(before, false)
-			b.pay("a", "b", 5)
-			elapse(time.Second)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-				fill(b)
-				b.pause()
-				b.importAll(during, false)
-				b.wantTotalAfterDelivery(20)
+// The receiver's state comes from an import, but has the effect of the message by now.
+func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
+	for _, to := range []string{"b", "new"} {
+		before, during, after := exportsOfAPayment(t, to)
+		for name, fill := range map[string]func(*bank){
+			"a later export": func(b *bank) { b.importAll(after, false) },
+			"a delivery": func(b *bank) {
+				b.importAll(before, false)
+				b.pay("a", to, 5)
+				elapse(time.Second)
+			},
+		} {
+			t.Run(name+" to "+to, func(t *testing.T) {
+				withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+					fill(b)
+					b.pause()
+					b.importAll(during, false)
+					b.wantTotalAfterDelivery(20)
+				})
 			})
-		})
+		}
+	}
+}
+
+// The message deletes its key, so only the hosts' logs show that it has run.
+func TestRepeatedImportInMemoryDeliversNothingAgain(t *testing.T) {
+	for _, to := range []string{"b", "new"} {
+		_, backup, _ := exportsOfAPayment(t, to)
+		for _, drains := range []string{"never", "before the delivery", "after the delivery"} {
+			t.Run(to+", drains "+drains, func(t *testing.T) {
+				withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+					var runs atomic.Int32
+					b.duringDeposits(func(tx *accountTx) error {
+						runs.Add(1)
+						tx.Delete()
+						return nil
+					})
+					replaceHost := func(when string) {
+						if id := b.Node("n1").Owner(to); when == drains {
+							b.drain(id)
+							b.hosts[id].Close()
+							b.start(b.Node(id))
+						}
+					}
+
+					b.pause()
+					b.importAll(backup, false)
+					replaceHost("before the delivery")
+					b.resume()
+					elapse(2 * time.Hour)
+					replaceHost("after the delivery")
+					b.pause()
+					b.importAll(backup, false)
+					b.resume()
+					if elapse(15 * time.Second); runs.Load() != 1 {
+						t.Errorf("the message has run %d times", runs.Load())
+					}
+				})
+			})
+		}
 	}
 }

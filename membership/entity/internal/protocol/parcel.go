@@ -38,6 +38,7 @@ type ParcelMessage struct {
 	Failures int           `cbor:"7,keyasint,omitempty"`
 	Doubt    *Doubt        `cbor:"8,keyasint,omitempty"`
 	Wait     time.Duration `cbor:"12,keyasint,omitempty"` // that remains of a [RetryAfter]
+	Imported bool          `cbor:"13,keyasint,omitempty"` // it comes from an export
 }
 
 // Check returns an error if a host could not have sent m.

@@ -35,6 +35,7 @@ type Dispatcher struct {
 	messages Pool                 // sent by this host's entities
 	alarms   Pool                 // taken from the Schedule
 	accepted map[string]*Delivery // by ID
+	imported map[uint64]bool      // by importName
 
 	// handedOver counts the messages that another host has taken, and whose deliveries have yet to end.
 	handedOver int
@@ -44,6 +45,7 @@ type Dispatcher struct {
 func New(c delivery.Config) *Dispatcher {
 	x := &Dispatcher{Config: c, Reporter: delivery.NewReporter(c), router: c.Routes.Router(c.Kind), accepted: make(map[string]*Delivery)}
 	x.deliver = x.deliverMessage
+	x.imported = make(map[uint64]bool)
 	x.messages.receivers = make(map[string]*receiver)
 	x.alarms.receivers = make(map[string]*receiver)
 	return x
