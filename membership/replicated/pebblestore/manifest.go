@@ -1,23 +1,29 @@
 package pebblestore
 
-// After a crash there is no seal. A crash can cut the manifest's last chunk short, or leave zeros in its place, but
-// changes none of its bytes. The chunks are those of a log, without the number of the log and the synced offset.
+// After a crash there is no seal. A crash can cut the manifest's last chunk short, or leave zeros in its last sectors, but
+// changes no other byte. The chunks are those of a log, without the number of the log and the synced offset.
 
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-const manifestHeader = 7
+const (
+	manifestHeader = 7
+	sectorSize     = 512
+)
 
-// checkManifest fails if the current manifest is damaged.
+// checkManifest fails if the current manifest is damaged. If it may be torn, checkManifest keeps what Pebble would delete.
 func checkManifest(dir string) error {
 	db, err := pebble.Peek(dir, vfs.Default)
 	if err != nil {
@@ -32,14 +38,44 @@ func checkManifest(dir string) error {
 		return nil // likewise
 	}
 	name := filepath.Base(db.ManifestFilename)
-	switch rest := data[intactChunks(data):]; {
-	case len(rest) == 0:
+	switch intact := intactChunks(data); {
+	case intact == len(data):
 		return nil
-	case len(rest) < len(data) && mayBeTorn(rest):
-		// Damage can look the same, so a salvage keeps the tables that the rest may name.
-		return fmt.Errorf("the file %q ends within a record%.0w", name, errDamaged)
+	case intact > 0 && mayBeTorn(data, intact):
+		return keepUnnamedTables(dir, filepath.Join(dir+damagedSuffix, name+".tables"))
 	}
 	return fmt.Errorf("the file %q has a wrong checksum%.0w", name, errManifest)
+}
+
+// keepUnnamedTables links the tables that the manifest does not name into another directory. Damage can look like a
+// torn record, which may have named them. It fails as a salvage does if a table or the latest state is missing.
+func keepUnnamedTables(dir, kept string) error {
+	readable := dir + readableSuffix
+	defer os.RemoveAll(readable)
+	named, err := assembleTables(dir, readable)
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+
+	for _, e := range entries {
+		if !isTable(e.Name()) || slices.Contains(named, e.Name()) {
+			continue
+		}
+		slog.Warn("the store's manifest ends within a record: keeping a table that it does not name", "dir", kept, "table", e.Name())
+		if err := os.MkdirAll(kept, 0o700); err != nil {
+			return err
+		}
+		target := filepath.Join(kept, e.Name())
+		_ = os.Remove(target) // an earlier attempt may have left it
+		if err := errors.Join(vfs.LinkOrCopy(vfs.Default, filepath.Join(dir, e.Name()), target), syncParents(kept), syncDir(kept)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkUnused fails if a directory without a manifest has data, which a new database would delete.
@@ -77,7 +113,9 @@ func chunkSize(data []byte) int {
 	return manifestHeader + int(binary.LittleEndian.Uint16(data[4:]))
 }
 
-// mayBeTorn reports whether a crash could have left the rest of a manifest, which starts with an invalid chunk.
-func mayBeTorn(rest []byte) bool {
-	return chunkSize(rest) > len(rest) || len(bytes.TrimLeft(rest, "\x00")) == 0
+// mayBeTorn reports whether a crash could have left the invalid chunk at an offset of a manifest.
+func mayBeTorn(data []byte, at int) bool {
+	end, zeros := at+chunkSize(data[at:]), len(bytes.TrimRight(data, "\x00"))
+	lastSector := (end - 1) / sectorSize * sectorSize
+	return end > len(data) || zeros <= max(at, lastSector)
 }

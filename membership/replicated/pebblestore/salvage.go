@@ -13,9 +13,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -49,36 +49,20 @@ func salvage(files vfs.FS, path string, damage error) error {
 
 // copyReadable assembles the database readable from the one at path, and copies its entries into target.
 func copyReadable(files vfs.FS, path, readable, target string) error {
-	for _, dir := range []string{readable, target} {
-		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+	// The state is read before the tables are repaired, so that a bad block cannot uncover an older one.
+	tables, err := assembleTables(path, readable)
+	if err != nil {
+		return err
+	}
+	for _, name := range tables {
+		if err := repairTable(filepath.Join(path, name), filepath.Join(readable, name)); err != nil {
 			return err
 		}
 	}
-	lastBatch, err := assemble(path, readable)
-	if err != nil {
+
+	if err := errors.Join(os.RemoveAll(target), os.Mkdir(target, 0o700)); err != nil {
 		return err
 	}
-
-	// The state is read before the tables are repaired, so that a bad block cannot uncover an older one.
-	var tables [][]pebble.SSTableInfo
-	err = withReadOnly(readable, func(db *database) (err error) {
-		if tables, err = db.pebble.SSTables(); err != nil {
-			return fmt.Errorf("%w%.0w", err, errDamaged) // a table is missing, and may still be found
-		}
-		return checkState(db, lastBatch)
-	})
-	if err != nil {
-		return err
-	}
-	for _, level := range tables {
-		for _, table := range level {
-			name := table.BackingSSTNum.String() + ".sst"
-			if err := repairTable(filepath.Join(path, name), filepath.Join(readable, name)); err != nil {
-				return err
-			}
-		}
-	}
-
 	return withReadOnly(readable, func(db *database) error {
 		scan := func(yield func(key, value []byte) bool) error {
 			_, err := db.scan(nil, yield)
@@ -86,6 +70,29 @@ func copyReadable(files vfs.FS, path, readable, target string) error {
 		}
 		return copyEntries(scan, files, target)
 	})
+}
+
+// assembleTables assembles the database readable from the one at path, checks its state, and returns the names of its tables.
+func assembleTables(path, readable string) (names []string, err error) {
+	if err := errors.Join(os.RemoveAll(readable), os.Mkdir(readable, 0o700)); err != nil {
+		return nil, err
+	}
+	lastBatch, err := assemble(path, readable)
+	if err != nil {
+		return nil, err
+	}
+
+	err = withReadOnly(readable, func(db *database) error {
+		levels, err := db.pebble.SSTables()
+		if err != nil {
+			return fmt.Errorf("%w%.0w", err, errDamaged) // a table is missing, and may still be found
+		}
+		for _, table := range slices.Concat(levels...) {
+			names = append(names, table.BackingSSTNum.String()+".sst")
+		}
+		return checkState(db, lastBatch)
+	})
+	return names, err
 }
 
 // assemble links the manifests and the tables of a database into another directory, and copies the intact

@@ -149,7 +149,8 @@ func TestDamagedManifestAfterAKillLosesNothing(t *testing.T) {
 		dir := restore(t, files)
 		if s, err := openPebble(dir); err == nil {
 			ok(t, s.Close())
-			if kept := strings.Replace(table, "replicated.db", "replicated.db.damaged", 1); !bytes.Equal(filesOf(t, dir)[kept], files[table]) {
+			isTable := func(data []byte) bool { return bytes.Equal(data, files[table]) }
+			if !slices.ContainsFunc(slices.Collect(maps.Values(filesOf(t, dir))), isTable) {
 				t.Errorf("byte -%d: the table is gone", back)
 			}
 		} else if !same(filesOf(t, dir), files) {
@@ -180,14 +181,22 @@ func TestDamagedLogAfterAKillLosesOneBatch(t *testing.T) {
 	wantMost(t, s, content, 20)
 }
 
-func TestTornManifestOpens(t *testing.T) {
+// A copy of the entries would need room, which a crash must not.
+func TestTornManifestOpensInPlace(t *testing.T) {
 	files, content := stored(t)
 	files, manifest := withoutSeal(files)
-	for _, tail := range [][]byte{files[manifest][:20], make([]byte, 60)} {
+	const sector = 512
+	size := sector - len(files[manifest])%sector + sector
+	firstSectors := append([]byte{1, 2, 3, 4, 0, 8, 1}, bytes.Repeat([]byte{1}, size-7)...) // of a record of 2 KiB
+	for _, tail := range [][]byte{files[manifest][:20], make([]byte, 60), append(firstSectors, make([]byte, 7+2048-size)...)} {
 		files := changed(files, manifest, func(data []byte) []byte { return append(data, tail...) })
-		s := openPebble.must(t, restore(t, files))
+		dir := restore(t, files)
+		s := openPebble.must(t, dir)
 		wantMost(t, s, content, 0)
 		ok(t, s.Close())
+		if _, err := os.Stat(filepath.Join(dir, "replicated.db.damaged")); err == nil {
+			t.Errorf("a tail of %d bytes has caused a salvage", len(tail))
+		}
 	}
 }
 
