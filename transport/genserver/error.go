@@ -1,6 +1,7 @@
 package genserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ import (
 //	var ErrEmpty = genserver.NewError("empty", "the queue is empty")
 //
 // If a handler returns ErrEmpty, or an error that wraps it, errors.Is(err, ErrEmpty) is
-// true for the caller.
+// true for the caller. If it wraps several errors with codes, only the first code is sent.
 //
 // A handler may also return errors of package transport, such as [transport.ErrDenied].
 // [transport.NotDelivered] reports false for them, because the handler ran.
@@ -71,7 +72,8 @@ var (
 
 	// ErrNested reports that the handler failed because one of its own requests failed.
 	// It replaces the inner request's error, which would be misleading for the outer
-	// call: for example, it could imply that no handler ran.
+	// call: for example, it could imply that no handler ran. A sentinel of [NewError]
+	// that the handler wraps before that error takes the place of ErrNested.
 	ErrNested = NewError("nested", "a request made by the handler failed")
 
 	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
@@ -217,13 +219,19 @@ func describe(err error) (code, text string, data []byte) {
 		if err == error(remote) {
 			return remote.Code, remote.Text, remote.Data
 		}
+		if code := codeOf(err); code != remote.Code {
+			return code, err.Error(), nil
+		}
 		return remote.Code, err.Error(), remote.Data
 	}
 	return codeOf(err), err.Error(), nil
 }
 
 // codeOf returns the code of err, without formatting its text. The methods of err may panic.
-func codeOf(err error) string {
+func codeOf(err error) string { return cmp.Or(ownCode(err), innerCode(err)) }
+
+// innerCode is like codeOf, but prefers the code of another handler's error.
+func innerCode(err error) string {
 	var remote *Error
 	var c interface{ Code() string }
 	switch {
@@ -237,6 +245,32 @@ func codeOf(err error) string {
 		return "canceled"
 	}
 	return ""
+}
+
+// ownCode returns the code of the handler's own sentinel, if that comes before the error of any request in err's tree.
+func ownCode(err error) string {
+	first := firstWithCode(err)
+	if c, ok := first.(interface{ Code() string }); ok && !transport.KnownCode(c.Code()) && !transport.NotDelivered(first) {
+		return c.Code()
+	}
+	return ""
+}
+
+// firstWithCode returns the first error in err's tree that has a code or is that of a request, or nil.
+func firstWithCode(err error) error {
+	switch e := err.(type) {
+	case *Error, *RequestError, *transport.RequestError, interface{ Code() string }:
+		return err
+	case interface{ Unwrap() error }:
+		return firstWithCode(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, inner := range e.Unwrap() {
+			if first := firstWithCode(inner); first != nil {
+				return first
+			}
+		}
+	}
+	return nil
 }
 
 // panicText describes an error whose method panicked with value.
@@ -271,8 +305,8 @@ func handlerError(err error) (seen error) {
 	}
 	e := *plain(err)
 	switch {
-	case nested && (transport.NotDelivered(err) || transport.KnownCode(strings.TrimPrefix(e.Code, transport.CodeOfHandler))):
-		return &Error{Code: "nested", Text: err.Error()}
+	case nested && (transport.NotDelivered(err) || transport.KnownCode(strings.TrimPrefix(innerCode(err), transport.CodeOfHandler))):
+		return &Error{Code: cmp.Or(ownCode(err), "nested"), Text: err.Error()}
 	case nested:
 		return err
 	case transport.KnownCode(e.Code):

@@ -81,6 +81,29 @@ func TestErrorsMatchByCode(t *testing.T) {
 
 // The failure of a handler's nested request must not match as the failure of the outer call. The caller would conclude that its
 // call was not delivered, and retry it.
+func TestSentinelBeforeANestedErrorKeepsItsCode(t *testing.T) {
+	errOffline := genserver.NewError("offline", "the device is offline")
+	everywhereAndTCP(t, func(p *place) {
+		p.start("front", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "ask", func(ctx context.Context, _ genserver.From, event string) (int, error) {
+				_, err := genserver.Call[int](ctx, p.there, "back", event, nil)
+				return 0, fmt.Errorf("ask: %w: %w", errOffline, err)
+			})
+			return nil
+		})
+		p.start("back", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "coded", func(context.Context, genserver.From, any) (int, error) { return 0, errEmpty })
+			genserver.Handle(s, "plain", func(context.Context, genserver.From, any) (int, error) { return 0, errors.New("no row") })
+			return nil
+		})
+		for _, event := range []string{"coded", "plain", "unknown"} {
+			if _, err := call[int](p, "front", "ask", event); !errors.Is(err, errOffline) || transport.NotDelivered(err) {
+				p.t.Errorf("%s: got %v, want a delivered call that matches %v", event, err, errOffline)
+			}
+		}
+	})
+}
+
 func TestNestedRequestErrorsAreDistinct(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("front", func(_ context.Context, s *genserver.Server) error {
