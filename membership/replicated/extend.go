@@ -23,9 +23,9 @@ import (
 )
 
 // An extension by at most smallGain milliseconds shares its confirmation with those of the next confirmDelay. A
-// crash then leaves only that much of a value's life unconfirmed.
+// crash then leaves only that much of a value's life unconfirmed, which is within the promised 2 seconds.
 const (
-	smallGain    = 5000
+	smallGain    = 1500
 	confirmDelay = time.Second
 )
 

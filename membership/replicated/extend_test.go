@@ -145,6 +145,20 @@ func TestExtendIsConfirmedWithoutItsCaller(t *testing.T) {
 	}
 }
 
+// A value must live as long as asked, within 2 seconds.
+func TestCrashAfterASmallExtensionCostsLittle(t *testing.T) {
+	for _, gain := range []time.Duration{time.Second, 3 * time.Second} {
+		scenario(t, 3, func(c *cluster) {
+			const lifetime = 30 * time.Second
+			c.setFor("n1", "k", "milk", lifetime-gain)
+			c.wantExtend(c.store("n1"), "k", lifetime, true)
+			c.kill("n1")
+			elapse(lifetime - 2*time.Second)
+			c.wantExtend(c.store("n2"), "k", lifetime, true)
+		})
+	}
+}
+
 // All replicas have a deadline that nobody has confirmed, and no write follows the handoff.
 func TestAllReplicasConfirmADeadlineAfterAHandoff(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
