@@ -86,6 +86,14 @@ func (l *logLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+func TestFirstCallOfAClientWaitsForItsRing(t *testing.T) {
+	withClient(t, 3, nil, func(w *world, _ *membership.Cluster) {
+		for i := range 10 {
+			w.wantRouted(w.AddClient(fmt.Sprint("new", i)), "n1")
+		}
+	})
+}
+
 func TestClientsStayOutOfTheLogsOfMembers(t *testing.T) {
 	var lines logLines
 	logged := func(c *membership.Config) {
