@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270109114600-4a2710ea13c1
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270109130618-66cf2c090cdd
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270109092434-b078c5757d63
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270109131334-46a87c3964e5
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270109131334-46a87c3964e5
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
