@@ -4,7 +4,7 @@
 # in the help of clusterluck or ringbench.
 #
 # It accepts a removal that the changelog's section "Upgrading from RELEASE" names:
-# as package.Name, as Type.Member, or as "clusterluck serve --flag".
+# as package.Name, as Type.Member, or as "serve --flag". Pages may name only commands that exist in full.
 set -euo pipefail
 shopt -s inherit_errexit 2>/dev/null || true # bash 4.4 and later
 cd "$(dirname "$0")/.."
@@ -37,7 +37,7 @@ unnamed() {
 	awk -v title="Upgrading from ${release:0:8}" '/^## / { inside = substr($0, 4) == title } inside' CHANGELOG.md >"$tmp/steps"
 	while read -r change; do
 		# "membership: ./entity.(*Host[S]).Close: removed" has the name Host.Close, and "hashring: New: removed" hashring.New.
-		name=$(sed -E 's/: removed$//; s/, method set of .*//; s/\[[^]]*\]//g; s/[(*)]//g; s/: /./; s|.*/||; s/.*\.([^.]+\.[^.]+)$/\1/' <<<"$change")
+		name=$(sed -E 's/: removed$//; s/^(clusterluck|ringbench) ([a-z])/\2/; s/, method set of .*//; s/\[[^]]*\]//g; s/[(*)]//g; s/: /./; s|.*/||; s/.*\.([^.]+\.[^.]+)$/\1/' <<<"$change")
 		[[ $change == *': removed' ]] && grep -qwF -e "$name" "$tmp/steps" || echo "$change"
 	done
 }
