@@ -47,6 +47,10 @@ func TestPromtoolDashboardRatesSuitTheScrapeInterval(t *testing.T) {
 				continue
 			}
 			added[name] = true
+			buckets := []string{""}
+			if strings.HasSuffix(name, "_bucket") {
+				buckets = []string{`,le="1"`, `,le="+Inf"`}
+			}
 			for node := range 3 {
 				var dense, sparse []string
 				for step := range steps {
@@ -58,7 +62,10 @@ func TestPromtoolDashboardRatesSuitTheScrapeInterval(t *testing.T) {
 					sparse = append(sparse, value)
 				}
 				for job, values := range map[string][]string{"dense": dense, "sparse": sparse} {
-					series = append(series, object{"series": fmt.Sprintf(`%s{job=%q,instance="%d"}`, name, job, node), "values": strings.Join(values, " ")})
+					for _, bucket := range buckets {
+						labels := fmt.Sprintf(`{job=%q,instance="%d"%s}`, job, node, bucket)
+						series = append(series, object{"series": name + labels, "values": strings.Join(values, " ")})
+					}
 				}
 			}
 		}
