@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/membership
 go 1.27.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270109114532-bc1485ecb788
+	github.com/clusterluck/clusterluck v0.0.0-20270109154743-2ffbe533fe6a
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270109131329-c11163edbf35
 	github.com/fxamacker/cbor/v2 v2.10.0
 	github.com/zeebo/xxh3 v1.2.1
