@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/observe
 go 1.27.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270109114600-4a2710ea13c1
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270109131334-46a87c3964e5
+	github.com/clusterluck/clusterluck v0.0.0-20270109154832-c43a956053b0
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270109154832-c43a956053b0
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270109131334-46a87c3964e5
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
