@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -72,8 +73,8 @@ var (
 
 	// ErrNested reports that the handler failed because one of its own requests failed.
 	// It replaces the inner request's error, which would be misleading for the outer
-	// call: for example, it could imply that no handler ran. A sentinel of [NewError]
-	// that the handler wraps before that error takes the place of ErrNested.
+	// call: for example, it could imply that no handler ran. An [Error] or a sentinel
+	// of [NewError] that the handler wraps before that error takes the place of ErrNested.
 	ErrNested = NewError("nested", "a request made by the handler failed")
 
 	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
@@ -219,8 +220,8 @@ func describe(err error) (code, text string, data []byte) {
 		if err == error(remote) {
 			return remote.Code, remote.Text, remote.Data
 		}
-		if code := codeOf(err); code != remote.Code {
-			return code, err.Error(), nil
+		if code, data := ownError(err); code != "" {
+			return code, err.Error(), data
 		}
 		return remote.Code, err.Error(), remote.Data
 	}
@@ -228,7 +229,10 @@ func describe(err error) (code, text string, data []byte) {
 }
 
 // codeOf returns the code of err, without formatting its text. The methods of err may panic.
-func codeOf(err error) string { return cmp.Or(ownCode(err), innerCode(err)) }
+func codeOf(err error) string {
+	own, _ := ownError(err)
+	return cmp.Or(own, innerCode(err))
+}
 
 // innerCode is like codeOf, but prefers the code of another handler's error.
 func innerCode(err error) string {
@@ -247,30 +251,50 @@ func innerCode(err error) string {
 	return ""
 }
 
-// ownCode returns the code of the handler's own sentinel, if that comes before the error of any request in err's tree.
-func ownCode(err error) string {
-	first := firstWithCode(err)
-	if c, ok := first.(interface{ Code() string }); ok && !transport.KnownCode(c.Code()) && !transport.NotDelivered(first) {
-		return c.Code()
-	}
-	return ""
+// ownError returns the first code and the first data of the handler's own errors, which are those that come before the
+// error of any request in err's tree. A code of package transport does not count.
+func ownError(err error) (code string, data []byte) {
+	coded := false
+	visitOwn(err, func(err error) {
+		var next string
+		switch e := err.(type) {
+		case *Error:
+			next = e.Code
+			if data == nil {
+				data = e.Data
+			}
+		case interface{ Code() string }:
+			next = e.Code()
+		default:
+			return
+		}
+		if !coded && !isTransportCode(next) && !transport.NotDelivered(err) {
+			code = next
+		}
+		coded = true
+	})
+	return code, data
 }
 
-// firstWithCode returns the first error in err's tree that has a code or is that of a request, or nil.
-func firstWithCode(err error) error {
-	switch e := err.(type) {
-	case *Error, *RequestError, *transport.RequestError, interface{ Code() string }:
-		return err
-	case interface{ Unwrap() error }:
-		return firstWithCode(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, inner := range e.Unwrap() {
-			if first := firstWithCode(inner); first != nil {
-				return first
-			}
-		}
+// visitOwn visits err's tree in the order of [errors.As]. It stops at the error of a request, and then returns false.
+func visitOwn(err error, visit func(error)) bool {
+	switch err.(type) {
+	case *RequestError, *transport.RequestError:
+		return false
 	}
-	return nil
+	visit(err)
+	switch e := err.(type) {
+	case interface{ Unwrap() error }:
+		return visitOwn(e.Unwrap(), visit)
+	case interface{ Unwrap() []error }:
+		return !slices.ContainsFunc(e.Unwrap(), func(inner error) bool { return !visitOwn(inner, visit) })
+	}
+	return true
+}
+
+// isTransportCode reports whether code is that of an error of package transport, which a handler may have returned.
+func isTransportCode(code string) bool {
+	return transport.KnownCode(strings.TrimPrefix(code, transport.CodeOfHandler))
 }
 
 // panicText describes an error whose method panicked with value.
@@ -305,8 +329,9 @@ func handlerError(err error) (seen error) {
 	}
 	e := *plain(err)
 	switch {
-	case nested && (transport.NotDelivered(err) || transport.KnownCode(strings.TrimPrefix(innerCode(err), transport.CodeOfHandler))):
-		return &Error{Code: cmp.Or(ownCode(err), "nested"), Text: err.Error()}
+	case nested && (transport.NotDelivered(err) || isTransportCode(innerCode(err))):
+		code, data := ownError(err)
+		return &Error{Code: cmp.Or(code, "nested"), Text: err.Error(), Data: data}
 	case nested:
 		return err
 	case transport.KnownCode(e.Code):

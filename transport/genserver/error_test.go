@@ -79,31 +79,42 @@ func TestErrorsMatchByCode(t *testing.T) {
 	})
 }
 
-// The failure of a handler's nested request must not match as the failure of the outer call. The caller would conclude that its
-// call was not delivered, and retry it.
-func TestSentinelBeforeANestedErrorKeepsItsCode(t *testing.T) {
-	errOffline := genserver.NewError("offline", "the device is offline")
-	everywhereAndTCP(t, func(p *place) {
-		p.start("front", func(_ context.Context, s *genserver.Server) error {
-			genserver.Handle(s, "ask", func(ctx context.Context, _ genserver.From, event string) (int, error) {
-				_, err := genserver.Call[int](ctx, p.there, "back", event, nil)
-				return 0, fmt.Errorf("ask: %w: %w", errOffline, err)
+func TestOwnErrorBeforeANestedOneKeepsItsCode(t *testing.T) {
+	sentinel := genserver.NewError("offline", "the device is offline")
+	detailed := &genserver.Error{Code: "offline", Text: "the device is offline", Data: []byte("own")}
+	for _, tt := range []struct {
+		own  error
+		data string
+	}{{sentinel, ""}, {detailed, "own"}, {errors.Join(sentinel, &genserver.Error{Code: "field", Data: detailed.Data}), "own"}} {
+		everywhereAndTCP(t, func(p *place) {
+			p.start("front", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "ask", func(ctx context.Context, _ genserver.From, event string) (int, error) {
+					_, err := genserver.Call[int](ctx, p.there, "back", event, nil)
+					return 0, errors.Join(tt.own, err)
+				})
+				return nil
 			})
-			return nil
-		})
-		p.start("back", func(_ context.Context, s *genserver.Server) error {
-			genserver.Handle(s, "coded", func(context.Context, genserver.From, any) (int, error) { return 0, errEmpty })
-			genserver.Handle(s, "plain", func(context.Context, genserver.From, any) (int, error) { return 0, errors.New("no row") })
-			return nil
-		})
-		for _, event := range []string{"coded", "plain", "unknown"} {
-			if _, err := call[int](p, "front", "ask", event); !errors.Is(err, errOffline) || transport.NotDelivered(err) {
-				p.t.Errorf("%s: got %v, want a delivered call that matches %v", event, err, errOffline)
+			p.start("back", func(_ context.Context, s *genserver.Server) error {
+				for event, err := range map[string]error{"success": nil, "coded": errEmpty, "plain": errors.New("no row")} {
+					genserver.Handle(s, event, func(context.Context, genserver.From, any) (int, error) { return 0, err })
+				}
+				return nil
+			})
+			for _, event := range []string{"success", "coded", "plain", "unknown"} {
+				_, err := call[int](p, "front", "ask", event)
+				if !errors.Is(err, sentinel) || transport.NotDelivered(err) {
+					p.t.Errorf("%s: got %v, want a delivered call that matches %v", event, err, sentinel)
+				}
+				if got, ok := errors.AsType[*genserver.Error](err); ok && string(got.Data) != tt.data {
+					p.t.Errorf("%s: got the data %q, want %q", event, got.Data, tt.data)
+				}
 			}
-		}
-	})
+		})
+	}
 }
 
+// The failure of a handler's nested request must not match as the failure of the outer call. The caller would conclude that its
+// call was not delivered, and retry it.
 func TestNestedRequestErrorsAreDistinct(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("front", func(_ context.Context, s *genserver.Server) error {
