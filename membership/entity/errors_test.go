@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -79,6 +80,24 @@ func TestHandlerErrorKeepsItsMessage(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestOwnErrorBeforeANestedOneKeepsItsCode(t *testing.T) {
+	detailed := &genserver.Error{Code: protocol.CodeOf(errTallyRefused), Data: []byte("own")}
+	both := errors.Join(errTallyRefused, &genserver.Error{Code: "field", Data: detailed.Data})
+	coded := &genserver.Error{Code: "empty", Data: []byte("nested")}
+	for own, data := range map[error]string{errTallyRefused: "", detailed: "own", both: "own"} {
+		for _, cause := range []error{coded, &genserver.Error{Text: "no row"}, transport.ErrNoServer} {
+			failure := fmt.Errorf("charge: %w: %w", own, &genserver.RequestError{Ref: "bank", Event: "charge", Err: cause})
+			withVariants(t, memoryVariants, 2, failing(failure), func(t *testing.T, f *fixture) {
+				_, err := f.call("n1", f.keysOf("n2", 1)[0], "fail", 0)
+				got, _ := errors.AsType[*genserver.Error](err)
+				if !errors.Is(err, errTallyRefused) || entity.SafeToRetry(err) || string(got.Data) != data {
+					t.Errorf("got %#v for %q, want the code and data of the first error", got, failure)
+				}
+			})
+		}
 	}
 }
 

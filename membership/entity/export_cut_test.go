@@ -304,6 +304,52 @@ func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
 	}
 }
 
+// The key has lost its state, and with it the effect of the message. A repeated import must restore both.
+func TestRepeatedImportInMemoryDeliversAgainToALostState(t *testing.T) {
+	for _, to := range []string{"b", "new"} {
+		_, backup, _ := exportsOfAPayment(t, to)
+		for _, drains := range []string{"never", "before the delivery", "after the delivery"} {
+			for _, loss := range []string{"deletion", "crash"} {
+				t.Run(to+", drains "+drains+", "+loss, func(t *testing.T) {
+					withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+						b.pause()
+						b.importAll(backup, false)
+						if drains == "before the delivery" {
+							b.replaceHostOf(to)
+						}
+						b.wantTotalAfterDelivery(20)
+						if drains == "after the delivery" {
+							b.replaceHostOf(to)
+						}
+						elapse(time.Minute)
+
+						if id := b.Node("n1").Owner(to); loss == "crash" {
+							b.Kill(id)
+							node := b.Restart(id)
+							elapse(30 * time.Second)
+							b.start(node)
+						} else {
+							b.deleteAccount(to)
+						}
+						elapse(time.Minute)
+						b.pause()
+						b.importAll(backup, false)
+						b.wantTotalAfterDelivery(20)
+					})
+				})
+			}
+		}
+	}
+}
+
+// replaceHostOf drains the host of a key, and starts another on its node.
+func (b *bank) replaceHostOf(key string) {
+	id := b.Node("n1").Owner(key)
+	b.drain(id)
+	b.hosts[id].Close()
+	b.start(b.Node(id))
+}
+
 // The message deletes its key, so only the hosts' logs show that it has run.
 func TestRepeatedImportInMemoryDeliversNothingAgain(t *testing.T) {
 	for _, to := range []string{"b", "new"} {
@@ -318,10 +364,8 @@ func TestRepeatedImportInMemoryDeliversNothingAgain(t *testing.T) {
 						return nil
 					})
 					replaceHost := func(when string) {
-						if id := b.Node("n1").Owner(to); when == drains {
-							b.drain(id)
-							b.hosts[id].Close()
-							b.start(b.Node(id))
+						if when == drains {
+							b.replaceHostOf(to)
 						}
 					}
 

@@ -145,6 +145,14 @@ func (c *memoryCommitter) addReceiptLocked(r *Run) {
 }
 
 func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
+	state := c.committed.State
+	if r.Changed {
+		state = r.State
+	}
+	if r.Invocation.Message != "" && r.Invocation.Store == "" && !r.Result.Failed() && len(state) > 0 {
+		r.Result = protocol.LeftState
+	}
+
 	receipt := needsReceipt(r)
 	if !r.Changed && len(r.Messages) == 0 && !receipt {
 		return nil

@@ -38,7 +38,13 @@ const handlerMark = "$handler:"
 // Failure returns the result of a run that failed with err.
 func Failure(err error) Result {
 	f := failure{Code: failureCode(err), Text: validText(fmt.Sprint(err), wire.TextMax)}
-	if remote, ok := errors.AsType[*genserver.Error](err); ok && remote != nil {
+	cause := err
+	if own := ownErrors(err); len(own) > 0 {
+		if code := failureCode(own[0]); code != "" && !strings.HasPrefix(code, transport.CodeOfHandler) {
+			f.Code, cause = code, errors.Join(own...)
+		}
+	}
+	if remote, ok := errors.AsType[*genserver.Error](cause); ok && remote != nil {
 		if len(remote.Data)+len(handlerMark) <= wire.BodyMax {
 			f.Data = remote.Data
 		}
@@ -48,6 +54,25 @@ func Failure(err error) Result {
 	}
 	r, _ := wire.AppendBody([]byte{ResultFailure}, &f, nil) // its strings are valid
 	return r
+}
+
+// ownErrors returns the errors with codes in err's tree that come before the error of any request.
+func ownErrors(err error) (own []error) {
+	switch e := err.(type) {
+	case *genserver.RequestError:
+	case interface{ Code() string }, *genserver.Error:
+		own = append(own, err)
+	case interface{ Unwrap() error }:
+		return ownErrors(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, part := range e.Unwrap() {
+			own = append(own, ownErrors(part)...)
+			if errors.As(part, new(*genserver.RequestError)) {
+				break
+			}
+		}
+	}
+	return own
 }
 
 // failureCode returns the code of a handler's error. The outcome of a call that the handler made
@@ -82,6 +107,9 @@ func (r Result) Earliness() time.Duration {
 	by, _ := binary.Varint(r[1:]) // 0 if it is missing or invalid
 	return time.Duration(max(by, 0))
 }
+
+// LeftState is the result of a message that has left its key in memory mode with a state. Its data is no valid reply.
+var LeftState = Result{ResultReply, 0xff}
 
 // Failed reports whether the handler failed.
 func (r Result) Failed() bool { return len(r) > 0 && r[0] == ResultFailure }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
@@ -206,7 +207,11 @@ func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
 	if err != nil {
 		return err
 	}
-	return x.Routes.Method(d.Kind, d.Method).Deliver(ctx, d.Key, inv, d.Progress)
+	result, err := x.Routes.Method(d.Kind, d.Method).Deliver(ctx, d.Key, inv, d.Progress)
+	if slices.Equal(result, protocol.LeftState) {
+		x.forgetImport(d.ID)
+	}
+	return err
 }
 
 // messageFailed repeats a message after its backoff, unless that could make it take effect twice.
