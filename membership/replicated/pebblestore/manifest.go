@@ -42,7 +42,7 @@ func checkManifest(dir string) error {
 	case intact == len(data):
 		return nil
 	case intact > 0 && mayBeTorn(data, intact):
-		return keepUnnamedTables(dir, filepath.Join(dir+damagedSuffix, name+".tables"))
+		return keepUnnamedTables(dir, dir+"."+name+damagedSuffix)
 	}
 	return fmt.Errorf("the file %q has a wrong checksum%.0w", name, errManifest)
 }

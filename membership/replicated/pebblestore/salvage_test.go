@@ -200,6 +200,22 @@ func TestTornManifestOpensInPlace(t *testing.T) {
 	}
 }
 
+// Before the migration, boltstore has salvaged its file and kept the original.
+func TestTornManifestOpensBesideADamagedFile(t *testing.T) {
+	files, content := stored(t)
+	files, manifest := withoutSeal(files)
+	files = changed(files, manifest, func(data []byte) []byte { return append(data, data[:20]...) })
+	files[filepath.Join(filepath.Dir(manifest), "000099.sst")] = files[largest(files, ".sst")]
+	files["replicated.db.damaged"] = []byte("original")
+	dir := restore(t, files)
+	s := openPebble.must(t, dir)
+	wantMost(t, s, content, 0)
+	ok(t, s.Close())
+	if kept, err := os.ReadFile(filepath.Join(dir, "replicated.db.damaged")); string(kept) != "original" {
+		t.Errorf("got %q, %v, want the original", kept, err)
+	}
+}
+
 func FuzzIntactChunks(f *testing.F) {
 	f.Add(uint16(40_000), uint(32<<10+4), byte(1)) // the size of the chunk in the second block
 	f.Add(uint16(32<<10-10), uint(5), byte(0x80))  // zeros fill the first block
