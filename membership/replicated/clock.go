@@ -6,6 +6,7 @@ package replicated
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -140,12 +141,21 @@ func (m *member) storeOffsetAt(ctx context.Context, key string, caller int64) in
 // a read of that key, whose replies have measured a quorum. It sends messages only after a clock has changed.
 // caller is the offset by the estimate of the request's caller, which breaks a tie.
 func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64) int64 {
-	table := m.clocks.load()
-	if !table.differ {
+	if !m.clocks.load().differ {
 		return 0
 	}
 
 	g := v.ReplicasOf(stored)
+	table := m.measureClocks(l, v, g, stored)
+	ofReplicas, _ := table.offsets(g.All)
+	if tied := medianNear(ofReplicas, math.MinInt64) != medianNear(ofReplicas, math.MaxInt64); tied {
+		table = m.measureClocks(l, v, &views.Group{All: v.Sorted}, stored)
+	}
+	return table.median(g.All, caller)
+}
+
+// measureClocks reads a storage key from the nodes of g if some offset of theirs is not current, and returns the table.
+func (m *member) measureClocks(l limit, v *activeView, g *views.Group, stored []byte) clockTable {
 	unknown := func(r views.Replica) bool {
 		return !m.clocks.load().nodes[r.Node].current && !v.peers[r].reads.failing.Load()
 	}
@@ -155,9 +165,8 @@ func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64
 		})
 		_ = r.linger(l, clockPatience, unknown) // a round without accept has no error
 		r.close()
-		table = m.clocks.load()
 	}
-	return table.median(g.All, caller)
+	return m.clocks.load()
 }
 
 // replicaClocks holds the offsets of the other nodes' clocks. The zero value is ready to use.
@@ -209,7 +218,12 @@ func (c *replicaClocks) note(v *activeView, node string, m measurement) {
 // median returns the median of the current offsets of some replicas. If that lies between two of them, the clocks of
 // the other nodes decide, and then the caller's.
 func (t clockTable) median(replicas []views.Replica, caller int64) int64 {
-	var ofReplicas, ofAll []int64
+	ofReplicas, ofAll := t.offsets(replicas)
+	return medianNear(ofReplicas, medianNear(ofAll, caller))
+}
+
+// offsets returns the current offsets of some replicas, and those of all nodes.
+func (t clockTable) offsets(replicas []views.Replica) (ofReplicas, ofAll []int64) {
 	for node, c := range t.nodes {
 		if !c.current {
 			continue
@@ -219,7 +233,7 @@ func (t clockTable) median(replicas []views.Replica, caller int64) int64 {
 		}
 		ofAll = append(ofAll, c.offset)
 	}
-	return medianNear(ofReplicas, medianNear(ofAll, caller))
+	return ofReplicas, ofAll
 }
 
 // medianNear returns the median of some offsets that is nearest to the preferred one. It sorts them.

@@ -415,6 +415,29 @@ func checkDeadlines(c *cluster, stores map[string]*Store) {
 	}
 }
 
+// Two replicas with different clocks remain, so the members that are no replicas must decide.
+func TestOtherMembersDecideAfterAJumpOfTheCallersClock(t *testing.T) {
+	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
+		for _, nodes := range []int{4, 5} {
+			scenarioWith(t, options{nodes: nodes, pace: defaultPace}, func(c *cluster) {
+				c.fill("n3")
+				key := c.keyOn("n2", "n3", "n4")
+				c.kill("n4")
+				elapse(20 * time.Second)
+				caller := c.store("n3")
+				caller.pace.skew, caller.member.Load().pace.skew = skew, skew
+				c.ok(caller.SetUntil(c.Context(), key, []byte("milk"), time.Now().Add(skew+time.Minute)))
+
+				c.restart("n4")
+				elapse(20 * time.Second)
+				c.want("n1", key, "milk")
+				elapse(time.Minute)
+				c.want("n1", key)
+			})
+		}
+	}
+}
+
 // The node's own clock jumps while n3 is down, so the last measurement of n3 says nothing.
 func TestClockOfASilentNodeIsForgottenAfterAJump(t *testing.T) {
 	const jump = 3_600_000
