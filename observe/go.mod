@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270109154832-c43a956053b0
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270109154832-c43a956053b0
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270109131334-46a87c3964e5
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270109185950-95470cde4903
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270109185950-95470cde4903
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
