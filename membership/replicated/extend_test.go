@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -424,6 +425,7 @@ func TestOtherMembersDecideAfterAJumpOfTheCallersClock(t *testing.T) {
 				key := c.keyOn("n2", "n3", "n4")
 				c.kill("n4")
 				elapse(20 * time.Second)
+				synctest.Wait() // so that no goroutine reads the clock meanwhile
 				caller := c.store("n3")
 				caller.pace.skew, caller.member.Load().pace.skew = skew, skew
 				c.ok(caller.SetUntil(c.Context(), key, []byte("milk"), time.Now().Add(skew+time.Minute)))
