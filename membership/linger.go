@@ -32,6 +32,7 @@ func (g *gossip) executeLingering(now time.Time) {
 	if out.Save != nil {
 		g.save(out.Save)
 	}
+	g.followReturns(now, g.view.Load(), out.Events)
 	g.announce(now, out.Events)
 	g.complete(out.Done)
 	g.arm(now)
