@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270109154832-c43a956053b0
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270109230542-5d64823d732c
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270109233757-eb51ece07f70
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270109185950-95470cde4903
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
