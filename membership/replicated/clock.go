@@ -66,7 +66,7 @@ func (s *Store) doTimed(ctx context.Context, b backend, op string, q keyRequest)
 	attempt := q.shifted(offset)
 	attempt.Now = shift(sent, offset)
 	reply, err := b.do(ctx, op, attempt)
-	if err != nil || reply.Now == 0 { // a member of an earlier version translates nothing
+	if err != nil || reply.Now == 0 { // no member has answered a Set that a later one has replaced
 		return reply, err
 	}
 

@@ -80,11 +80,7 @@ func (j *job) expire(l limit, v *activeView, stored []byte, r *reading) error {
 	}
 	r.record.Expire(r.now, v.Number)
 
-	op := disk.Amend(stored, record.Lapse, expired)
-	if !v.Upgraded() {
-		op = disk.Operation{Key: stored, Record: r.record.Encode()} // no deadline can move yet
-	}
-	deletion := j.startMerge(v, v.ReplicasOf(stored), op)
+	deletion := j.startMerge(v, v.ReplicasOf(stored), disk.Amend(stored, record.Lapse, expired))
 	defer deletion.close()
 	deletion.optional = true
 	switch err := deletion.awaitQuorum(l); {

@@ -30,8 +30,7 @@ const (
 )
 
 var (
-	errNoAmendments = errors.New("deadlines cannot move until every member runs a version with format 3 of the store")
-	errTooLate      = errors.New("too few replicas have stored a new deadline before the old one had passed on their clocks, so all must answer")
+	errTooLate = errors.New("too few replicas have stored a new deadline before the old one had passed on their clocks, so all must answer")
 
 	// errUnsettled is the result of an attempt that needs a repair or an expiry first.
 	errUnsettled = errors.New("the replicas differ, or a value may have expired")
@@ -55,9 +54,6 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
 	l, failures := newLimit(ctx), 0
 	err = m.inStore(l, func(v *activeView) error {
-		if !v.Upgraded() {
-			return errNoAmendments
-		}
 		err := x.attempt(l, v, failures > 0)
 		if err != errUnsettled && err != errTooLate {
 			return err

@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/clusterluck/clusterluck/internal/testenv"
-	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
@@ -333,34 +331,6 @@ func TestReplyHasTheClockOfItsEffect(t *testing.T) {
 				c.Errorf("a %s from %d to %d has the clock %d", event, start, m.now(), r.Now)
 			}
 		}
-	})
-}
-
-// n3 is down, so it may have an earlier version.
-func TestExtendWaitsForTheUpgrade(t *testing.T) {
-	images, _ := loadFixture(t, 1)
-	testenv.Bubble(t, func(t *testing.T) {
-		var upgraded atomic.Bool
-		hideN3 := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
-			if r.Server == serverName && r.Node == "n3" && !upgraded.Load() {
-				return ctx, nil, errInjected
-			}
-			return ctx, nil, nil
-		}
-		configure := func(node *membership.Config) { node.Interceptors = []transport.Interceptor{{Outgoing: hideN3}} }
-		c := startCluster(t, options{nodes: 4, images: images, configure: configure})
-		elapse(10 * time.Second)
-		c.setFor("n1", "k", "milk", time.Hour)
-		c.setFor("n1", "brief", "milk", time.Second)
-		if _, err := c.store("n1").Extend(t.Context(), "k", time.Time{}); !errors.Is(err, errNoAmendments) || !errors.Is(err, ErrUnavailable) {
-			t.Errorf("got %v, want %v", err, errNoAmendments)
-		}
-		elapse(time.Second)
-		c.want("n2", "brief")
-
-		upgraded.Store(true)
-		elapse(5 * time.Second)
-		c.wantExtend(c.store("n1"), "k", 2*time.Hour, true)
 	})
 }
 

@@ -1,10 +1,8 @@
 package replicated
 
 import (
-	"context"
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,7 +10,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 // inZones gives the nodes n1, n2 and so on the zones that the letters name.
@@ -40,34 +37,23 @@ func TestZoneWithAMajorityIsReported(t *testing.T) {
 	})
 }
 
-// The member that does not answer may still run a version that knows only zone owners.
-func TestRuleChangesOnceEveryMemberHasAnswered(t *testing.T) {
-	images, _ := loadFixture(t, 2)
-	testenv.Bubble(t, func(t *testing.T) {
-		var reachable atomic.Bool
-		silence := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
-			if r.Server == serverName && r.Node == "n3" && !reachable.Load() {
-				return ctx, nil, errInjected
+// Formats 1 and 2 place a key on its zone owners.
+func TestStoreOfAnOlderFormatBecomesBalanced(t *testing.T) {
+	for format, nodes := range map[int]int{1: 4, 2: 3} {
+		images, _ := loadFixture(t, format)
+		testenv.Bubble(t, func(t *testing.T) {
+			c := startCluster(t, options{nodes: nodes, images: images})
+			c.settle("n1")
+			if !c.stats("n1").Balanced {
+				t.Errorf("the store of format %d has kept its rule", format)
 			}
-			return ctx, nil, nil
-		}
-		c := startCluster(t, options{nodes: 3, images: images, configure: func(node *membership.Config) {
-			node.Interceptors = []transport.Interceptor{{Outgoing: silence}}
-		}})
-		if elapse(20 * time.Second); c.newestView().New.Balanced {
-			t.Error("the rule has changed without n3")
-		}
-		reachable.Store(true)
-		c.settle("n1")
-		if !c.stats("n1").Balanced {
-			t.Error("the rule has not changed")
-		}
 
-		// Such a version must find no copies in the placement, and so refuse it.
-		var old struct{ Copies int }
-		c.ok(cbor.Unmarshal(testenv.Must(cbor.Marshal(c.newestView().New)), &old))
-		if old.Copies != 0 {
-			t.Errorf("format 2 reads %d copies", old.Copies)
-		}
-	})
+			// A version that does not know the rule must find no copies in the placement, and so refuse the data.
+			var old struct{ Copies int }
+			c.ok(cbor.Unmarshal(testenv.Must(cbor.Marshal(c.newestView().New)), &old))
+			if old.Copies != 0 {
+				t.Errorf("format 2 reads %d copies", old.Copies)
+			}
+		})
+	}
 }

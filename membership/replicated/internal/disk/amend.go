@@ -1,7 +1,7 @@
 package disk
 
-// This file has the operations that format 3 has added. A node of an earlier version cannot decode a message with
-// further fields, so each uses a flag of [Operation] that has no other meaning for its event.
+// This file has the operations that change deadlines. An [Operation] is encoded as an array, which cannot gain a
+// field, so each uses a flag that has no other meaning for its event.
 
 import "github.com/clusterluck/clusterluck/membership/replicated/internal/record"
 
