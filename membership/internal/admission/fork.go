@@ -95,16 +95,12 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 // ignores an invitation that lacks the entry of a common ring ID, if the decision depends on that entry.
 func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
-	handlesForks := f.Peer(in.From).HandlesForks
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
 	case f.incomplete(in):
 		// Without the adoption, a merge looks like missed collections. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
-	case in.Explicit && !handlesForks:
-		// The meeting would fail, because the sender ignores Fork.
-		return rule("older-release", Accept)
 	}
 	same := in.Epoch.Number() == f.Ring.Epoch
 	later := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
@@ -118,7 +114,7 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
 	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
 		return rule("collected", f.Claim(in.From, deleted).Action)
-	case gap && handlesForks && !f.Leaving && f.diverged(in):
+	case gap && !f.Leaving && f.diverged(in):
 		// The larger side must be known first.
 		return rule("diverged", Contest)
 	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):

@@ -29,7 +29,7 @@ type scene struct {
 func newScene() *scene {
 	s := &scene{table: map[string]*placement.Entry{}, rng: rand.New(rand.NewPCG(1, 2)), now: time.Unix(1e9, 0)}
 	s.Facts = admission.Facts{View: s, ID: "me", Ring: message.Identity{Name: "ring", RingIDs: []uint64{1}}}
-	s.peers = map[string]admission.Peer{"you": {Seen: true, HandlesForks: true}, "third": {Seen: true, Alive: true}}
+	s.peers = map[string]admission.Peer{"you": {Seen: true}, "third": {Seen: true, Alive: true}}
 	for _, id := range []string{"me", "you", "third"} {
 		s.table[id] = s.op(nil, id, placement.Met, id)
 	}

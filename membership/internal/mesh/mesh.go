@@ -70,7 +70,7 @@ func (m *Mesh) Reset(keep []string, out *effect.Output) {
 			out.Link(effect.Drop, p.ID, "")
 		}
 		if p.Up() {
-			*m.peers.make(p.ID) = Peer{ID: p.ID, Unidentified: true, link: p.link, ring: p.ring, features: p.features}
+			*m.peers.make(p.ID) = Peer{ID: p.ID, Unidentified: true, link: p.link, ring: p.ring}
 			m.peers.up++
 		}
 	}
@@ -144,7 +144,7 @@ func (m *Mesh) LinkUp(now time.Time, node string, out *effect.Output) {
 		m.peers.up++
 	}
 	p.link, p.trust, p.Unidentified = linked, unproven, true
-	p.Differs, p.ring, p.features, p.epoch = message.Digest{}, message.Identity{}, assumedFeatures, 0
+	p.Differs, p.ring, p.epoch = message.Digest{}, message.Identity{}, 0
 	p.welcomed, p.foreign = false, false
 	m.Greet(node, out)
 	if p.intent == scheduled {

@@ -84,7 +84,6 @@ type Peer struct {
 
 	ring        message.Identity // from its last Hello
 	forkedIn    message.Identity // this node's ring when it last found the peer forked
-	features    message.Features // from its last Hello or Meet
 	epoch       uint64           // the epoch that it last stated
 	toldEpoch   uint64           // the epoch that this node last sent it, because the two differed
 	toldEpochAt time.Time        // when toldEpoch was sent
@@ -93,9 +92,6 @@ type Peer struct {
 	foreign  bool // a Foreign event was emitted for it on this link
 	drifts   bool // a Drifted event was emitted for it, and no InTime since
 }
-
-// assumedFeatures are those of a peer that has not stated any yet.
-const assumedFeatures = message.FeatureEpochs
 
 // Up reports whether there is a connection to the peer, which may be nil.
 func (p *Peer) Up() bool { return p != nil && p.link >= linked }
@@ -159,7 +155,7 @@ func (p *peers) make(id string) *Peer {
 	if p.byID == nil {
 		p.byID = make(map[string]*Peer)
 	}
-	q := &Peer{ID: id, features: assumedFeatures}
+	q := &Peer{ID: id}
 	p.byID[id] = q
 	p.list.add(q)
 	return q

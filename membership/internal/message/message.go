@@ -233,7 +233,8 @@ func (*Want) message()      {}
 // A Ticket identifies a command that was given to a node, and the messages that it causes.
 type Ticket uint64
 
-// Features is the set of protocol extensions that a node implements.
+// Features is the set of protocol extensions that a node implements. Every supported release has all of them, so
+// this release ignores the set that it receives. The previous release still reads it.
 type Features uint64
 
 // The extensions.
