@@ -80,8 +80,8 @@ var (
 )
 
 // RetryAfter returns an error by which the handler of a message or an alarm asks to run again after d, as
-// for an HTTP status 429 with a Retry-After header. The handler may wrap it. The transaction is rolled
-// back, but the run is not logged, and does not count as an attempt.
+// for an HTTP status 429 with a Retry-After header. The handler may wrap it, or join it with other errors in any order.
+// The transaction is rolled back, but the run is not logged, and does not count as an attempt.
 //
 // The delay is at least 100 ms and at most a year, plus a jitter of up to a quarter or 30 seconds. A store
 // that is not a [LeaseStore] applies its own backoff instead. To a call, the result is an ordinary error.

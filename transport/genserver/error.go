@@ -1,12 +1,8 @@
 package genserver
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -27,7 +23,8 @@ import (
 //	var ErrEmpty = genserver.NewError("empty", "the queue is empty")
 //
 // If a handler returns ErrEmpty, or an error that wraps it, errors.Is(err, ErrEmpty) is
-// true for the caller. If it wraps several errors with codes, only the first code is sent.
+// true for the caller. If it wraps several errors with codes, only the first code is sent;
+// see [ErrorOf].
 //
 // A handler may also return errors of package transport, such as [transport.ErrDenied].
 // [transport.NotDelivered] reports false for them, because the handler ran.
@@ -73,8 +70,8 @@ var (
 
 	// ErrNested reports that the handler failed because one of its own requests failed.
 	// It replaces the inner request's error, which would be misleading for the outer
-	// call: for example, it could imply that no handler ran. An [Error] or a sentinel
-	// of [NewError] that the handler wraps before that error takes the place of ErrNested.
+	// call: for example, it could imply that no handler ran. An error with a code
+	// that the handler wraps before the request's error takes the place of ErrNested.
 	ErrNested = NewError("nested", "a request made by the handler failed")
 
 	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
@@ -193,149 +190,4 @@ func (e *CrashError) withoutStack() *CrashError {
 	c := *e
 	c.Stack = nil
 	return &c
-}
-
-// plain reduces err to the code, text and data that are sent to another node.
-func plain(err error) *Error {
-	if e, ok := err.(*Error); ok && e != nil {
-		return e
-	}
-	code, text, data := describe(err)
-	return &Error{Code: code, Text: text, Data: data}
-}
-
-// describe returns the code, text and data of err. If a method of err panics, as is common for a nil
-// pointer, the text reports the error's type and the panic value.
-func describe(err error) (code, text string, data []byte) {
-	if e, ok := err.(*codedError); ok { // see handlerError
-		return e.code, e.text, nil
-	}
-
-	defer func() {
-		if v := recover(); v != nil {
-			code, text, data = "", panicText(err, v), nil
-		}
-	}()
-	if remote, ok := errors.AsType[*Error](err); ok {
-		if err == error(remote) {
-			return remote.Code, remote.Text, remote.Data
-		}
-		if code, data := ownError(err); code != "" {
-			return code, err.Error(), data
-		}
-		return remote.Code, err.Error(), remote.Data
-	}
-	return codeOf(err), err.Error(), nil
-}
-
-// codeOf returns the code of err, without formatting its text. The methods of err may panic.
-func codeOf(err error) string {
-	own, _ := ownError(err)
-	return cmp.Or(own, innerCode(err))
-}
-
-// innerCode is like codeOf, but prefers the code of another handler's error.
-func innerCode(err error) string {
-	var remote *Error
-	var c interface{ Code() string }
-	switch {
-	case errors.As(err, &remote):
-		return remote.Code
-	case errors.As(err, &c):
-		return c.Code()
-	case errors.Is(err, context.DeadlineExceeded):
-		return "timeout"
-	case errors.Is(err, context.Canceled):
-		return "canceled"
-	}
-	return ""
-}
-
-// ownError returns the first code and the first data of the handler's own errors, which are those that come before the
-// error of any request in err's tree. A code of package transport does not count.
-func ownError(err error) (code string, data []byte) {
-	coded := false
-	visitOwn(err, func(err error) {
-		var next string
-		switch e := err.(type) {
-		case *Error:
-			next = e.Code
-			if data == nil {
-				data = e.Data
-			}
-		case interface{ Code() string }:
-			next = e.Code()
-		default:
-			return
-		}
-		if !coded && !isTransportCode(next) && !transport.NotDelivered(err) {
-			code = next
-		}
-		coded = true
-	})
-	return code, data
-}
-
-// visitOwn visits err's tree in the order of [errors.As]. It stops at the error of a request, and then returns false.
-func visitOwn(err error, visit func(error)) bool {
-	switch err.(type) {
-	case *RequestError, *transport.RequestError:
-		return false
-	}
-	visit(err)
-	switch e := err.(type) {
-	case interface{ Unwrap() error }:
-		return visitOwn(e.Unwrap(), visit)
-	case interface{ Unwrap() []error }:
-		return !slices.ContainsFunc(e.Unwrap(), func(inner error) bool { return !visitOwn(inner, visit) })
-	}
-	return true
-}
-
-// isTransportCode reports whether code is that of an error of package transport, which a handler may have returned.
-func isTransportCode(code string) bool {
-	return transport.KnownCode(strings.TrimPrefix(code, transport.CodeOfHandler))
-}
-
-// panicText describes an error whose method panicked with value.
-func panicText(err error, value any) string {
-	return fmt.Sprintf("error of type %T panicked: %v", err, value)
-}
-
-// handlerError converts a handler's error to the error that its caller receives. The handler has run,
-// so the result must not suggest that the call was undelivered. A transport failure of the handler's
-// own request therefore becomes [ErrNested], and a code that implies non-delivery gets the prefix
-// [transport.CodeOfHandler].
-func handlerError(err error) (seen error) {
-	if err == nil || err == Later {
-		return err
-	}
-
-	// An overloaded entity refuses most calls with a sentinel, and searching each for causes would cost it capacity.
-	if e, ok := err.(*codedError); ok && !transport.KnownCode(e.code) {
-		return err
-	}
-
-	defer func() {
-		if v := recover(); v != nil {
-			seen = &Error{Text: panicText(err, v)}
-		}
-	}()
-	var ours *RequestError
-	var below *transport.RequestError
-	nested := errors.As(err, &ours) || errors.As(err, &below)
-	if !nested && !transport.NotDelivered(err) {
-		return err
-	}
-	e := *plain(err)
-	switch {
-	case nested && (transport.NotDelivered(err) || isTransportCode(innerCode(err))):
-		code, data := ownError(err)
-		return &Error{Code: cmp.Or(code, "nested"), Text: err.Error(), Data: data}
-	case nested:
-		return err
-	case transport.KnownCode(e.Code):
-		e.Code = transport.CodeOfHandler + e.Code
-	}
-	return &e
 }

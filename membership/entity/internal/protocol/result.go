@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -37,61 +36,39 @@ const handlerMark = "$handler:"
 
 // Failure returns the result of a run that failed with err.
 func Failure(err error) Result {
-	f := failure{Code: failureCode(err), Text: validText(fmt.Sprint(err), wire.TextMax)}
-	cause := err
-	if own := ownErrors(err); len(own) > 0 {
-		if code := failureCode(own[0]); code != "" && !strings.HasPrefix(code, transport.CodeOfHandler) {
-			f.Code, cause = code, errors.Join(own...)
-		}
-	}
-	if remote, ok := errors.AsType[*genserver.Error](cause); ok && remote != nil {
-		if len(remote.Data)+len(handlerMark) <= wire.BodyMax {
-			f.Data = remote.Data
-		}
-		if err == error(remote) { // its text without the code, which the caller appends again
-			f.Text = validText(remote.Text, wire.TextMax)
-		}
+	e := genserver.ErrorOf(err)
+	f := failure{Code: failureCode(e.Code, err), Text: validText(e.Text, wire.TextMax)}
+	if len(e.Data)+len(handlerMark) <= wire.BodyMax {
+		f.Data = e.Data
 	}
 	r, _ := wire.AppendBody([]byte{ResultFailure}, &f, nil) // its strings are valid
 	return r
 }
 
-// ownErrors returns the errors with codes in err's tree that come before the error of any request.
-func ownErrors(err error) (own []error) {
-	switch e := err.(type) {
-	case *genserver.RequestError:
-	case interface{ Code() string }, *genserver.Error:
-		own = append(own, err)
-	case interface{ Unwrap() error }:
-		return ownErrors(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, part := range e.Unwrap() {
-			own = append(own, ownErrors(part)...)
-			if errors.As(part, new(*genserver.RequestError)) {
-				break
-			}
+// failureCode adapts the code that genserver has found in a handler's error err to the callers of entities.
+func failureCode(code string, err error) string {
+	nested := CodeOf(genserver.ErrNested)
+
+	// A call that was refused for a reason outside the transport keeps that reason, such as ErrInTransaction or ErrNoHost.
+	if call, ok := errors.AsType[*genserver.RequestError](err); ok && code == nested && call.NotDelivered() {
+		if reason := CodeOf(call); reason != "" && !transport.KnownCode(reason) {
+			code = reason
 		}
 	}
-	return own
-}
 
-// failureCode returns the code of a handler's error. The outcome of a call that the handler made
-// says nothing about this one, so its code is replaced.
-func failureCode(err error) string {
-	code := validText(strings.TrimPrefix(CodeOf(err), transport.CodeOfHandler), wire.CodeMax)
-	nested := errors.As(err, new(*genserver.RequestError))
 	switch {
-	case nested && transport.KnownCode(code), errors.Is(err, ErrUnknownOutcome), errors.Is(err, genserver.ErrBadReply):
-		return CodeOf(genserver.ErrNested)
+	case code == CodeOf(ErrUnknownOutcome), code == CodeOf(genserver.ErrBadReply):
+		return nested // either would suggest that this run may have committed
 	case transport.KnownCode(code):
-		return transport.CodeOfHandler + code
+		code = transport.CodeOfHandler + code // a client repeats a call after some of these codes, such as "stopped"
 	}
-	return code
+	return validText(code, wire.CodeMax)
 }
 
 // IsContextCode reports whether code is that of a handler which has returned the error of a context.
 func IsContextCode(code string) bool {
-	return code == failureCode(context.DeadlineExceeded) || code == failureCode(context.Canceled)
+	code, ofHandler := strings.CutPrefix(code, transport.CodeOfHandler)
+	return ofHandler && (code == CodeOf(transport.ErrTimeout) || code == CodeOf(transport.ErrCanceled))
 }
 
 // Early returns the result of an alarm that was delivered a positive time before it was due.

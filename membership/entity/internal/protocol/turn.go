@@ -49,11 +49,20 @@ const (
 // RetryAfter returns the error by which a handler asks for its next run.
 func RetryAfter(d time.Duration) error {
 	d = min(max(d, 0), MaxRetryAfter)
-	return &genserver.Error{Code: retryAfterCode, Text: fmt.Sprint("retry after ", d), Data: binary.AppendUvarint(nil, uint64(d))}
+	return retryAfter{&genserver.Error{Code: retryAfterCode, Text: fmt.Sprint("retry after ", d), Data: binary.AppendUvarint(nil, uint64(d))}}
 }
+
+// A retryAfter is the result of [RetryAfter]. Its type lets errors.As find it behind other errors with codes.
+type retryAfter struct{ sent *genserver.Error }
+
+func (e retryAfter) Error() string { return e.sent.Text }
+func (e retryAfter) Unwrap() error { return e.sent }
 
 // RetryDelay returns the delay of the [RetryAfter] that err wraps, if there is one.
 func RetryDelay(err error) (_ time.Duration, ok bool) {
+	if own, ok := errors.AsType[retryAfter](err); ok {
+		err = own
+	}
 	remote, ok := errors.AsType[*genserver.Error](err)
 	if !ok || remote == nil || remote.Code != retryAfterCode {
 		return 0, false
