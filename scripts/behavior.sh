@@ -17,6 +17,6 @@ scripts/unpack.sh "$release" "$tmp"
 rm -rf "${tmp:?}/$package"
 cp -R $package "$tmp/$package"
 echo "the tables against ${release:0:7}:"
-GOWORK=$tmp/go.work go -C "$tmp/$package" test -count=1 -run '^Test(Server|Async|Service)Table$' -update >"$tmp/log" ||
+GOWORK=$tmp/go.work go -C "$tmp/$package" test -count=1 -run '^Test(Server|Async|Timers|Service)Table$' -update >"$tmp/log" ||
 	{ cat "$tmp/log" && exit 1; }
 go -C $package test -count=1 -against "$tmp/$package/testdata/behavior"
