@@ -107,7 +107,7 @@ func TestTimersTable(t *testing.T) {
 func playTimers(t *testing.T, program timerProgram, limit time.Duration) []any {
 	x := newSubject(t, "room", func(*genserver.Server) {})
 	x.top = x.start(x.kernel, x.name, x.init)
-	x.onStop(func() {})
+	x.onStop(func() { elapse(ms) }) // so that it does not race with the return of a stop that kills the server
 	program.begin(x)
 
 	began := time.Now()

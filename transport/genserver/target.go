@@ -45,8 +45,7 @@ func (t *Target) Cast(ctx context.Context, event string, req any) error {
 	return Send(ctx, t.k, Message{Ref: t.ref, Event: event, Value: req})
 }
 
-// CallTarget is like [Call], for the server that t identifies. It is a function because
-// a method cannot have type parameters.
+// CallTarget is like [Call], for the server that t identifies.
 func CallTarget[Rep any](ctx context.Context, t *Target, event string, req any) (Rep, error) {
 	return callRef[Rep](ctx, nil, t, "", event, req)
 }
