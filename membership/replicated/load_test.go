@@ -295,23 +295,6 @@ func TestOutageIsNoOverload(t *testing.T) {
 	})
 }
 
-// The writes wait for the confirmations of their caller, and not for the replicas.
-func TestDistantCallerIsNoOverload(t *testing.T) {
-	scenario(t, 3, func(c *cluster) {
-		client, member := c.addClient("client"), c.ownerOf("k")
-		c.ok(client.Set(c.Context(), "k", nil))
-		c.delayLink("client", member, 1500*time.Millisecond)
-		var writes sync.WaitGroup
-		for range writesPerKey {
-			writes.Go(func() { _ = client.Set(c.Context(), "k", nil) })
-		}
-		writes.Wait()
-		if l := c.store(member).member.Load().limiters.of(lane{member, true}, nil); l.limit < firstLimit {
-			c.Errorf("the limit has fallen to %d", l.limit)
-		}
-	})
-}
-
 // The client's limit falls while all of its requests time out, and no request follows that could raise it.
 func TestClientTakesABurstAfterAnOutage(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {

@@ -1,91 +1,178 @@
 package replicated
 
+// This file limits the writes of one key that a member or a client has in flight (rule 9).
+//
+// Each write takes a share of its key's capacity, and further writes wait in the order of their arrival. If several
+// overwrites wait in a row, only the newest is executed. It would remove the values of the others, so its success is
+// theirs too. A popular key can thus take any rate of Sets.
+
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
 
-// writesPerKey limits the writes of one key that a node has in flight. Each of them is an actor in the key's
-// record, and may leave a sibling. Without a limit, a popular key would grow until its replicas refuse writes (rule 9).
-const writesPerKey = 8
+const (
+	// writesPerKey limits the writes of a member. Each of them is an actor in the key's record, and may leave a
+	// sibling. Without a limit, a popular key would grow until its replicas refuse writes.
+	writesPerKey = 8
 
-// forwardsPerKey limits the other writes of one key that a client has in flight; see [overwrites]. They wait for their
-// turns at a member, so without a limit a popular key would take all of the client's places. A larger one only hides the
-// round trip.
-const forwardsPerKey = 4 * writesPerKey
+	// forwardsPerKey limits the writes of a client. They wait for their turns at a member, so without a limit a
+	// popular key would take all of the client's places. A larger one only hides the round trip.
+	forwardsPerKey = 4 * writesPerKey
 
-// turns makes further writes of a key wait, in the order of their arrival. The zero value is ready to use.
+	// overwritesPerKey is that limit for a client's Sets and Clears, which do not pile up at the member.
+	overwritesPerKey = firstLimit / 2
+
+	// keyCapacity is the sum of the shares of a key's writes in flight.
+	keyCapacity = MaxSize
+)
+
+// memberShare returns the share of a member's write that adds size bytes. The values in flight may all become
+// siblings, so they must fit in [MaxSize] together.
+func memberShare(size int) int { return min(max(size, keyCapacity/writesPerKey), keyCapacity) }
+
+// overwriteShare returns the share of a client's Set or Clear. Twice [MaxSize] may be in flight. More would only
+// delay the newest value in the connection.
+func overwriteShare(size int) int { return max(size/2, keyCapacity/overwritesPerKey) }
+
+// turns holds the queues of the keys that have writes. The zero value is ready to use.
 type turns struct {
 	mu   sync.Mutex
 	keys map[string]*keyTurns
 }
 
 type keyTurns struct {
-	writes   int           // in flight or waiting
-	inFlight chan struct{} // holds a token for each write in flight
+	taken   int     // the shares of the writes in flight
+	waiting []*turn // oldest first; it is empty if taken is 0
 }
 
-// take waits up to requestTimeout for one of n turns to write key. Unless it fails, the caller must call end.
-func (t *turns) take(ctx context.Context, key string, n int) error {
-	k := t.enter(key, n)
-	select {
-	case k.inFlight <- struct{}{}:
-		return nil
-	default:
+// A turn is one write's claim on its key.
+type turn struct {
+	key        string
+	share      int
+	overwrites bool // the write removes all values of the key
+
+	state   turnState
+	decided chan struct{} // closed when the write no longer waits
+	earlier []*turn       // the overwrites that wait for the result of this one
+}
+
+type turnState int
+
+const (
+	turnWaits turnState = iota
+	turnInFlight
+	turnReplaced // a later overwrite has succeeded
+	turnGone     // the write has given up
+)
+
+// take waits up to requestTimeout for a write's turn, and then the caller must call end. If a later overwrite
+// succeeds first, take instead reports that the write was replaced.
+func (all *turns) take(ctx context.Context, t *turn) (replaced bool, _ error) {
+	if waits := all.enter(t); !waits {
+		return false, nil
 	}
 
 	timer := time.NewTimer(requestTimeout)
 	defer timer.Stop()
-	err := context.DeadlineExceeded
+	cause := context.DeadlineExceeded
 	select {
-	case k.inFlight <- struct{}{}:
-		return nil
+	case <-t.decided:
 	case <-timer.C:
 	case <-ctx.Done():
-		err = ctx.Err()
+		cause = ctx.Err()
 	}
-	t.exit(key)
-	return noTurnError(err)
-}
 
-func noTurnError(cause error) error {
-	return fmt.Errorf("%w: earlier writes of the key have not finished: %w", ErrOverloaded, cause)
-}
-
-// end ends a turn.
-func (t *turns) end(key string) { <-t.exit(key).inFlight }
-
-// wanted reports whether a write waits for a turn. The caller must have one.
-func (t *turns) wanted(key string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	k := t.keys[key]
-	return k.writes > cap(k.inFlight)
-}
-
-func (t *turns) enter(key string, n int) *keyTurns {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.keys == nil {
-		t.keys = make(map[string]*keyTurns)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if t.state != turnWaits {
+		return t.state == turnReplaced, nil
 	}
-	k := t.keys[key]
+	t.state = turnGone
+	return false, fmt.Errorf("%w: earlier writes of the key have not finished: %w", ErrOverloaded, cause)
+}
+
+func (all *turns) enter(t *turn) (waits bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.keys == nil {
+		all.keys = make(map[string]*keyTurns)
+	}
+	k := all.keys[t.key]
 	if k == nil {
-		k = &keyTurns{inFlight: make(chan struct{}, n)}
-		t.keys[key] = k
+		k = new(keyTurns)
+		all.keys[t.key] = k
 	}
-	k.writes++
-	return k
+
+	if len(k.waiting) == 0 && k.taken+t.share <= keyCapacity {
+		k.taken += t.share
+		return false
+	}
+	t.decided = make(chan struct{})
+	k.waiting = append(k.waiting, t)
+	return true
 }
 
-func (t *turns) exit(key string) *keyTurns {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	k := t.keys[key]
-	if k.writes--; k.writes == 0 {
-		delete(t.keys, key)
+// end ends a turn, and starts the next ones. written reports whether its write has succeeded.
+func (all *turns) end(t *turn, written bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	k := all.keys[t.key]
+	k.taken -= t.share
+
+	if written {
+		for _, earlier := range t.earlier {
+			earlier.decide(turnReplaced)
+		}
+	} else if len(t.earlier) > 0 {
+		// They go first, and apart from the newer writes, which could all fail too.
+		k.waiting = slices.Concat(k.startNext(t.earlier), k.waiting)
 	}
-	return k
+
+	k.waiting = k.startNext(k.waiting)
+	if k.taken == 0 {
+		delete(all.keys, t.key)
+	}
+}
+
+// startNext starts the first writes of a queue as far as their shares fit, and returns the rest.
+func (k *keyTurns) startNext(queue []*turn) (rest []*turn) {
+	for len(queue) > 0 {
+		next := newestOverwrite(queue)
+		t := queue[next]
+		if t.state == turnWaits {
+			if k.taken+t.share > keyCapacity {
+				break
+			}
+			k.taken += t.share
+			t.earlier = queue[:next]
+			t.decide(turnInFlight)
+		}
+		queue = queue[next+1:]
+	}
+	return queue
+}
+
+// newestOverwrite returns the index of the last write that still waits among the overwrites at the start of a
+// queue. If none of them waits, it returns that of the last, and if there are none, 0.
+func newestOverwrite(queue []*turn) (index int) {
+	for i, t := range queue {
+		if !t.overwrites {
+			break
+		}
+		if t.state == turnWaits || queue[index].state == turnGone {
+			index = i
+		}
+	}
+	return index
+}
+
+func (t *turn) decide(state turnState) {
+	if t.state == turnWaits {
+		t.state = state
+		close(t.decided)
+	}
 }

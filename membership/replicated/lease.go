@@ -1,0 +1,179 @@
+package replicated
+
+// This file keeps a forwarded write from removing values that were written after its call had returned (rule 20).
+//
+// Set, Clear and an overwriting import remove whatever their read finds. Such a request can reach its member after its
+// caller has given up, and its read would then find later writes. So the request carries a lease, which is a time on the
+// member's clocks. The caller promises that its call will not return before that time, except with the member's answer.
+// The member removes values only if its read has ended by then. Otherwise it writes nothing and replies that the
+// lease has lapsed, and a caller that still waits sends the request again.
+//
+// The clocks of the two nodes need not agree. Each reply has a reading of the member's clocks, to which the caller adds
+// the time that passes on its own clock from the reply's arrival. The reading is older than that arrival, so the
+// lease ends on the member before it ends on the caller.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+const (
+	// usualLease is the length of a lease, unless the member's last write has shown that it needs a longer one.
+	usualLease = 500 * time.Millisecond
+
+	// byteTime lengthens the lease of a large value, which would be costly to send again.
+	byteTime = 2 * time.Microsecond
+
+	// maxDrift is the inverse of the share by which a member's clock may run slower than its caller's.
+	maxDrift = 1000
+
+	// readingLifetime is the age at which the drift makes a reading useless for any lease.
+	readingLifetime = maxDrift * requestTimeout
+)
+
+var errLapsed = errors.New("the write has outlasted its lease, and nothing was written")
+
+// A clockReading is a time on the clocks of a member. The zero value precedes all others.
+type clockReading struct {
+	_    struct{}      `cbor:",toarray"`
+	Run  uint64        // a random number for each start of the store's server
+	Age  time.Duration // of that run, on the monotonic clock
+	Wall time.Duration // since 1970
+}
+
+func (m *member) readClocks() clockReading {
+	now := time.Now()
+	return clockReading{Run: m.run, Age: now.Sub(m.began), Wall: time.Duration(now.UnixNano())}
+}
+
+// before reports whether r is earlier than end on both clocks. One would not suffice: the monotonic clock can stop
+// while a machine is suspended, and the wall clock can be set back.
+func (r clockReading) before(end clockReading) bool {
+	return r.Run == end.Run && r.Age < end.Age && r.Wall < end.Wall
+}
+
+// replacesAll reports whether a request removes the values that its own read finds.
+func (q keyRequest) replacesAll(op string) bool {
+	return op == opSet || op == opClear || op == opImport && q.Overwrite
+}
+
+// forward sends one of keyOps. It gives the request a lease if it needs one, and repeats it while that lapses.
+func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply, error) {
+	if !q.replacesAll(op) {
+		return g.ask(ctx, op, q)
+	}
+
+	l := newLimit(ctx)
+	if err := l.err(); err != nil {
+		return keyReply{}, err // the lease would let the call go on
+	}
+	for {
+		reply, err := g.sendLeased(l, op, q)
+		if !reply.Lapsed {
+			return reply, err
+		}
+		if err := l.err(); err != nil {
+			return keyReply{}, fmt.Errorf("%w: %w", errLapsed, err)
+		}
+	}
+}
+
+// sendLeased makes one attempt. It returns with the member's answer, or once the lease has ended.
+func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) {
+	sent := time.Now()
+	lease, end := g.clocks.last(g.ref).grant(sent, l.end(), q.size())
+	q.Lease = &lease
+
+	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait.
+	call := delayedContext{l.ctx, make(chan struct{})}
+	stop := context.AfterFunc(l.ctx, func() { time.AfterFunc(time.Until(end), func() { close(call.done) }) })
+	defer stop()
+
+	reply, err := g.call[keyReply](call, op, q)
+	switch {
+	case err == nil:
+		g.clocks.note(g.ref, reply.Clocks, time.Since(sent))
+	case !answered(err) && !transport.NotDelivered(err):
+		time.Sleep(time.Until(end)) // the member may yet read the key
+	}
+	return reply, err
+}
+
+// A delayedContext ends when done is closed, which must follow the end of its parent.
+type delayedContext struct {
+	context.Context
+	done chan struct{}
+}
+
+func (c delayedContext) Done() <-chan struct{} { return c.done }
+
+func (c delayedContext) Err() error {
+	select {
+	case <-c.done:
+		return c.Context.Err()
+	default:
+		return nil
+	}
+}
+
+// memberClocks holds what a caller knows of the clocks of each member. The zero value is ready to use.
+type memberClocks struct {
+	mu    sync.Mutex
+	byRef map[string]memberClock
+}
+
+// A memberClock is the last reading that a caller has received from a member.
+type memberClock struct {
+	reading   clockReading
+	received  time.Time
+	writeTime time.Duration // of the member's last write with a lease
+}
+
+func (all *memberClocks) last(ref string) memberClock {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.byRef[ref]
+}
+
+// note keeps the reading of a reply that has just arrived, if it has one. writeTime is 0 unless its request had a lease.
+func (all *memberClocks) note(ref string, reading *clockReading, writeTime time.Duration) {
+	if reading == nil {
+		return
+	}
+	now := time.Now()
+	all.mu.Lock()
+	defer all.mu.Unlock()
+
+	last, known := all.byRef[ref]
+	if !known { // so that former members do not accumulate
+		maps.DeleteFunc(all.byRef, func(_ string, c memberClock) bool { return now.Sub(c.received) > readingLifetime })
+	}
+	if all.byRef == nil {
+		all.byRef = make(map[string]memberClock)
+	}
+	all.byRef[ref] = memberClock{*reading, now, cmp.Or(writeTime, last.writeTime)}
+}
+
+// grant returns the end of a lease for a write of size bytes that begins now, on the member's clocks and on the
+// caller's. The lease does not outlast the deadline. Without a reading it has already ended, and only a write that
+// removes nothing can succeed.
+func (c memberClock) grant(now, deadline time.Time, size int) (clockReading, time.Time) {
+	if c.received.IsZero() {
+		return clockReading{}, now
+	}
+
+	// The lease must cover the write, and the drift by which it ends earlier on the member.
+	needed := max(c.writeTime, time.Duration(size)*byteTime) + now.Sub(c.received)/maxDrift
+	end := now.Add(min(max(usualLease, needed*3/2), deadline.Sub(now)))
+
+	passed := end.Sub(c.received)
+	passed -= passed / maxDrift
+	return clockReading{Run: c.reading.Run, Age: c.reading.Age + passed, Wall: c.reading.Wall + passed}, end
+}
