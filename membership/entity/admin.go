@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"iter"
@@ -237,18 +236,6 @@ func (a Admin) Pause(ctx context.Context, kind string) error {
 func (a Admin) Resume(ctx context.Context, kind string) error {
 	_, err := a.do(ctx, admin.ResumeEvent, admin.Request{Kind: kind})
 	return err
-}
-
-// PauseTemporarily is like [Admin.Pause] for the duration of a task, such as an import. The function that it returns
-// ends the pause, unless the kind was paused before, or has been paused again since. That function is valid after an
-// error too, and has the errors of [Admin.Resume]. Without a call of it, the pause lasts until Resume.
-func (a Admin) PauseTemporarily(ctx context.Context, kind string) (resume func(context.Context) error, _ error) {
-	q := admin.Request{Kind: kind, Name: rand.Text()}
-	_, err := a.do(ctx, admin.PauseEvent, q)
-	return func(ctx context.Context) error {
-		_, err := a.do(ctx, admin.ResumeEvent, q)
-		return err
-	}, err
 }
 
 // Paused reports whether a kind is paused. It makes the hosts read that from their store, so unlike Stats.Paused

@@ -116,7 +116,8 @@ type Imported struct {
 //
 // The state of an item may be an [Exported]. Messages need the kind to stay paused until all are imported. Without
 // o.Overwrite they fail with [ErrExists] in the store that they came from, and in one that has imported messages
-// from there before this pause, because they may have taken effect.
+// from there before this pause, because they may have taken effect. In memory mode, each key records the imported
+// messages that it has run. Those fail with ErrExists, and so does its state if the key has been deleted since.
 //
 // Import returns a result for each item. If it returns an error, as when the kind has no host, the results
 // cover only the first items, and some of the others may have been written.

@@ -74,9 +74,6 @@ func (c *cut) begin(ctx context.Context) error {
 	if err := c.beginJournal(ctx); err != nil {
 		return err
 	}
-	if err := c.checkMemory(ctx); err != nil {
-		return err
-	}
 
 	return c.visitMessages(ctx, func(row admin.ExportedRow) error {
 		id := row.Row.Message.ID
@@ -212,9 +209,6 @@ func (c *cut) check(ctx context.Context) error {
 	if err := c.journal.update(ctx); err != nil {
 		return err
 	}
-	if err := c.checkMemory(ctx); err != nil {
-		return err
-	}
 	lapse, err := c.hold.check(ctx)
 	if err != nil {
 		return err
@@ -223,26 +217,10 @@ func (c *cut) check(ctx context.Context) error {
 	// c.initial can have an unrecorded message that a key has sent after a recorded one.
 	sent := c.final != c.initial || len(c.journal.before) > 0
 	if lapse = cmp.Or(c.journal.lapse, lapse); lapse != nil && sent {
-		return errUnrecordedSends(lapse)
+		return fmt.Errorf("%w: messages were sent during the export, and not every host could record that: %w; "+
+			"try again, or stop the callers first", ErrIncomplete, lapse)
 	}
 	return nil
-}
-
-// checkMemory fails if the hosts keep no journals, and have messages in memory. The hold keeps each that is sent pending.
-func (c *cut) checkMemory(ctx context.Context) error {
-	if !c.journal.absent {
-		return nil
-	}
-	pending, _, err := c.listMessages(ctx, c.inMemory)
-	if err == nil && len(pending) > 0 {
-		return errUnrecordedSends(c.journal.lapse)
-	}
-	return err
-}
-
-func errUnrecordedSends(lapse error) error {
-	return fmt.Errorf("%w: messages were sent during the export, and not every host could record that: %w; "+
-		"try again, or stop the callers first", ErrIncomplete, lapse)
 }
 
 func forEach(rows []admin.ExportedRow, f func(admin.ExportedRow) error) error {

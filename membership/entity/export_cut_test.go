@@ -304,7 +304,8 @@ func TestImportInMemorySkipsAMessageThatAnImportedStateHas(t *testing.T) {
 	}
 }
 
-// The key has lost its state, and with it the effect of the message. A repeated import must restore both.
+// The key has lost its state, and with it the effect of the message. A repeated import must restore both. After a
+// deletion, only Overwrite does that.
 func TestRepeatedImportInMemoryDeliversAgainToALostState(t *testing.T) {
 	for _, to := range []string{"b", "new"} {
 		_, backup, _ := exportsOfAPayment(t, to)
@@ -334,6 +335,11 @@ func TestRepeatedImportInMemoryDeliversAgainToALostState(t *testing.T) {
 						elapse(time.Minute)
 						b.pause()
 						b.importAll(backup, false)
+						if loss == "deletion" {
+							b.wantTotalAfterDelivery(map[string]int{"b": 5, "new": 15}[to])
+							b.pause()
+							b.importAll(backup, true)
+						}
 						b.wantTotalAfterDelivery(20)
 					})
 				})
@@ -350,7 +356,7 @@ func (b *bank) replaceHostOf(key string) {
 	b.start(b.Node(id))
 }
 
-// The message deletes its key, so only the hosts' logs show that it has run.
+// The message deletes its key, so only the key's mark shows that it has run.
 func TestRepeatedImportInMemoryDeliversNothingAgain(t *testing.T) {
 	for _, to := range []string{"b", "new"} {
 		_, backup, _ := exportsOfAPayment(t, to)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"strings"
 	"testing"
@@ -140,54 +139,6 @@ func TestExportFailsIfAHostStartsUnlessPaused(t *testing.T) {
 			})
 		})
 	}
-}
-
-// withoutJournals returns an Admin whose requests find no journals, as in a cluster of the last release.
-func (b *bank) withoutJournals() entity.Admin {
-	old := b.Add("old")
-	b.succeed(old.Meet(b.t.Context(), b.Node("n1").Addr()))
-	current := admin.Client{Kernel: old.Kernel(), Node: "n1"}
-	gateway, err := genserver.Start(old.Kernel(), protocol.AdminServer, func(_ context.Context, s *genserver.Server) error {
-		for _, event := range []string{admin.HoldEvent, admin.RenewHoldEvent, admin.ReleaseHoldEvent, admin.QuietEvent, admin.PendingEvent} {
-			genserver.Handle(s, event, func(ctx context.Context, from genserver.From, q admin.Request) (admin.Reply, error) {
-				if q.Local {
-					return admin.Reply{Outcome: protocol.OutcomeOf(protocol.ErrNotHosted)}, nil
-				}
-				return genserver.Async(ctx, from, func(ctx context.Context) (admin.Reply, error) {
-					r, _ := current.Do(ctx, event, q)
-					r.Count = 0
-					return r, nil
-				})
-			})
-		}
-		for _, event := range []string{admin.ExportEvent, protocol.ScanEvent} {
-			genserver.HandleStream(s, event, func(_ context.Context, _ genserver.From, q admin.Request, _ io.Reader) (struct{}, io.Reader, error) {
-				m := genserver.Message{Ref: protocol.AdminServer + "@n1", Event: event, Value: q}
-				return genserver.OpenStream[struct{}](b.t.Context(), old.Kernel(), m)
-			})
-		}
-		return nil
-	})
-	b.succeed(err)
-	b.t.Cleanup(gateway.Kill)
-	elapse(5 * time.Second)
-	return b.operator("old")
-}
-
-func TestExportWithoutJournalsFailsOnlyIfAMessageIsSent(t *testing.T) {
-	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		old := b.withoutJournals()
-		b.deposit("a", 5, 5)
-		finish := beginExport(t, old, "account")
-		b.deposit("a", 5, 10)
-		b.succeed(finish())
-
-		finish = beginExport(t, old, "account")
-		b.pay("a", "b", 5)
-		if err := finish(); !errors.Is(err, entity.ErrIncomplete) || !errors.Is(err, entity.ErrOldHost) {
-			t.Errorf("got the error %v, want ErrIncomplete and ErrOldHost", err)
-		}
-	})
 }
 
 // A pause keeps a new host from delivering, but its keys can send.
@@ -335,22 +286,107 @@ func TestExportInMemorySucceedsWhileMessagesFlow(t *testing.T) {
 	})
 }
 
-func TestExportInMemoryFailsForAMessageThatWaits(t *testing.T) {
-	for name, obstruct := range map[string]func(*bank){
-		"paused":    (*bank).pause,
-		"postponed": func(b *bank) { b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Hour) }) },
+func TestExportInMemoryHasAMessageThatWaits(t *testing.T) {
+	fail := func(b *bank) { b.duringDeposits(func(*accountTx) error { return errOverdrawn }) }
+	for name, tt := range map[string]struct {
+		maxAttempts int
+		obstruct    func(*bank)
+	}{
+		"paused":    {0, (*bank).pause},
+		"postponed": {0, func(b *bank) { b.duringDeposits(func(*accountTx) error { return entity.RetryAfter(time.Hour) }) }},
+		"failing":   {0, fail},
+		"parked":    {1, fail},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			withBank(t, 2, memoryMode, entity.Kind[account]{MaxAttempts: tt.maxAttempts}, func(t *testing.T, b *bank) {
 				b.deposit("a", 5, 5)
-				obstruct(b)
+				tt.obstruct(b)
 				b.pay("a", "b", 5)
-				if _, err := b.exportedTotal(b.admin()); !errors.Is(err, entity.ErrIncomplete) {
-					t.Errorf("got the error %v, want ErrIncomplete", err)
+				began := time.Now()
+				if total, err := b.exportedTotal(b.admin()); total != 5 || err != nil || time.Since(began) > 5*time.Second {
+					t.Errorf("the export took %v, with a total of %d and the error %v", time.Since(began), total, err)
 				}
 			})
 		})
 	}
+}
+
+func TestExportOfAllKindsFailsForAMessageToAKindWithoutAHost(t *testing.T) {
+	withBank(t, 2, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.change("a", func(tx *accountTx) { chargePlan.Send(tx, "b", 0) })
+		for all, want := range map[bool]error{false: nil, true: entity.ErrIncomplete} {
+			var got error
+			for _, err := range b.admin().Export(t.Context(), []string{"account"}, entity.ExportOptions{All: all}) {
+				got = err
+			}
+			if !errors.Is(got, want) {
+				t.Errorf("with All = %t: got the error %v, want %v", all, got, want)
+			}
+		}
+	})
+}
+
+// The sender's kind need not be part of the export. The backlog must not fail a call after the export either.
+func TestHeldMessagesDoNotCountAgainstMaxQueue(t *testing.T) {
+	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		post := entity.Method[int, int]{Kind: "teller", Name: "post"}
+		_, err := entity.Start(t.Context(), b.Node("n1"), entity.Kind[int]{Name: "teller", MaxQueue: 10, Handlers: []entity.Handler[int]{
+			entity.Handle(post, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+				deposit.Send(tx, "a", n)
+				return 0, nil
+			}),
+		}})
+		b.succeed(err)
+		b.deposit("a", 1, 1)
+		b.duringDeposits(func(*accountTx) error { elapse(10 * time.Millisecond); return nil })
+		postMany := func() {
+			for range 200 {
+				_, err := post.Call(t.Context(), b.Node("n1"), "t", 1)
+				b.succeed(err)
+				elapse(20 * time.Millisecond)
+			}
+		}
+
+		finish := beginExport(t, b.admin(), "account")
+		postMany()
+		b.succeed(finish())
+		postMany()
+		elapse(15 * time.Second)
+		b.wantBalance("a", 401)
+
+		// The room has shrunk again, and an operator's pause adds none.
+		b.pause()
+		for i := range 11 {
+			if _, err := post.Call(t.Context(), b.Node("n1"), "t", 1); (err != nil) != (i == 10) {
+				t.Errorf("call %d during a pause: got the error %v", i, err)
+			}
+			elapse(time.Second)
+		}
+	})
+}
+
+func TestExportFailsAtTheLimitOfHeldMessages(t *testing.T) {
+	const size, count = 512 << 10, 150 // beyond 64 MiB
+	store := entity.Method[[]byte, int]{Kind: "account", Name: "store"}
+	kind := entity.Kind[account]{Handlers: []entity.Handler[account]{
+		entity.Handle(store, func(_ context.Context, tx *accountTx, _ []byte) (int, error) {
+			tx.State.Balance++
+			return 0, nil
+		}),
+	}}
+	withBank(t, 1, memoryMode, kind, func(t *testing.T, b *bank) {
+		b.deposit("a", 1, 1)
+		finish := beginExport(t, b.operator("n1"), "account")
+		for range count {
+			b.change("sender", func(tx *accountTx) { store.Send(tx, "a", make([]byte, size)) })
+			elapse(time.Millisecond)
+		}
+		elapse(15 * time.Second)
+		b.wantBalance("a", 1+count)
+		if err := finish(); !errors.Is(err, entity.ErrIncomplete) || !strings.Contains(err.Error(), "too many messages") {
+			t.Errorf("got the error %v, want ErrIncomplete with the cause", err)
+		}
+	})
 }
 
 func TestPausedNeedsOneHostThatReadsTheStore(t *testing.T) {

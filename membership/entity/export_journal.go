@@ -21,7 +21,6 @@ import (
 type exportJournal struct {
 	hold    *exportHold
 	sources []*journalSource
-	absent  bool  // no journal is in use
 	moved   bool  // a key has sent on two hosts
 	lapse   error // the reason that sends may be missing; nil if none is
 
@@ -43,15 +42,12 @@ type journalSource struct {
 // beginJournal makes the hosts of a hold record their sends.
 func beginJournal(ctx context.Context, h *exportHold) (*exportJournal, error) {
 	j := &exportJournal{
-		hold: h, lapse: h.oldHosts,
+		hold:   h,
 		before: make(map[kindKey]admin.SenderRow), sent: make(map[string]bool), inDoubt: make(map[string]bool),
 	}
 	for _, k := range h.kinds {
-		if j.lapse != nil {
-			break
-		}
 		r, err := h.send(ctx, admin.JournalEvent, admin.Request{Kind: k.name, Name: h.id, Kinds: h.names()}, h.wait)
-		if errors.Is(err, ErrOldHost) || err != nil && k.wasPaused { // the former is the node that forwards requests
+		if err != nil && k.wasPaused {
 			j.lapse = err
 		} else if err != nil {
 			return nil, err
@@ -59,10 +55,6 @@ func beginJournal(ctx context.Context, h *exportHold) (*exportJournal, error) {
 		for _, host := range r.Hosts {
 			j.sources = append(j.sources, &journalSource{kind: k.name, node: host.Node, stored: k.stored})
 		}
-	}
-
-	if j.lapse != nil {
-		j.sources, j.absent = nil, true
 	}
 	return j, j.update(ctx)
 }

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -14,7 +15,7 @@ import (
 const maxExportHops = 8
 
 // awaitMessages waits until the kinds in memory have delivered their pending messages, and those that follow from them.
-// The export of an idle service then has only states. That of a busy one also has the messages that are newer.
+// The export of an idle service then has only states. The export has each message that remains after the wait.
 func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	deadline := time.Now().Add(x.wait())
 	var awaited map[string]bool // the messages of the current hop, by ID
@@ -36,10 +37,7 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 		}
 
 		if time.Now().After(deadline) {
-			if hops > 1 { // the messages that are older than the export have arrived
-				return nil
-			}
-			return fmt.Errorf("%w: the pending messages of %q are in memory, and have not been delivered within %v", ErrIncomplete, kinds, x.wait().Round(time.Second))
+			return nil
 		}
 		if !backoff.Wait(ctx, flow.PollMax, nil) {
 			return context.Cause(ctx)
@@ -47,27 +45,39 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	}
 }
 
-// listMessages returns the IDs of the messages that the kinds hold, and reports whether those are all. It fails
-// for a message that is not about to be delivered.
+// listMessages returns the IDs of the messages that the kinds are about to deliver, and reports whether those are all.
 func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[string]bool, isComplete bool, _ error) {
 	ids, isComplete = make(map[string]bool), true
+	closed := make(map[string]bool) // by the receiver's kind
 	for _, kind := range kinds {
 		rows, err := x.admin.Pending(ctx, kind, MaxAdminRows)
 		if err != nil {
 			return nil, false, fmt.Errorf("kind %q: %w", kind, err)
 		}
-		if len(rows) == MaxAdminRows {
-			isComplete = false
-		}
+
+		stuck := 0
 		for _, row := range rows {
-			if row.Method == "" { // an alarm follows from its state
-				continue
+			if _, known := closed[row.Kind]; !known {
+				closed[row.Kind] = x.isClosed(ctx, row.Kind)
 			}
-			if row.Parked || row.Postponed {
-				return nil, false, fmt.Errorf("kind %q: %w: its %s messages are in memory, and cannot be exported", kind, ErrIncomplete, row.Status)
+			switch {
+			case row.Parked, row.Postponed, row.Attempts > 0, row.Error != "", closed[row.Kind]:
+				stuck++
+			case row.Method != "": // an alarm follows from its state
+				ids[row.ID] = true
 			}
-			ids[row.ID] = true
 		}
+		isComplete = isComplete && len(rows)-stuck < MaxAdminRows
 	}
 	return ids, isComplete, nil
+}
+
+// isClosed reports whether a kind is known to receive no messages, because it is paused or has no host.
+func (x *exporter) isClosed(ctx context.Context, kind string) bool {
+	paused, err := x.admin.Paused(ctx, kind)
+	if errors.Is(err, ErrNoHost) {
+		x.found[kind] = true // ExportOptions.All must not omit its messages in silence
+		return true
+	}
+	return paused
 }

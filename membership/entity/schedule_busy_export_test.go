@@ -25,7 +25,10 @@ import (
 type purse struct{ Coins []int }
 
 // A coin is a message that passes through Hops further purses.
-type coin struct{ Number, Hops, Seed int }
+type coin struct {
+	Number, Hops, Seed int
+	Fails, Waits       bool // at its last hop, always
+}
 
 var (
 	purseKinds = [2]string{"purse", "wallet"}
@@ -41,7 +44,8 @@ const (
 // Callers move coins between the keys of two kinds, while exports with slow readers run. The ledger is the set of
 // coins: an export that succeeds must have each once, in a state or in a message, and so must a new service that
 // imports it. The seed selects the mode of each kind, and whether a host drains or the weights change meanwhile.
-// Only such a change may fail an export.
+// It also draws MaxQueue, and some coins that are stuck in failing, parked or postponed messages.
+// Only a change of the hosts may fail an export, and nothing may fail a call.
 func TestSchedulesOfBusyExportsHaveEachMessageOnce(t *testing.T) {
 	first, last := seedRange(testenv.Size[uint64](4, 200, 1000))
 	totals := make(map[string]int)
@@ -50,9 +54,10 @@ func TestSchedulesOfBusyExportsHaveEachMessageOnce(t *testing.T) {
 		t.Run(fmt.Sprintf("%s,%s,seed=%d", modes[0], modes[1], seed), func(t *testing.T) {
 			randomtest.Fix(t, seed)
 			var backup []entity.Exported
-			withCoins(t, modes, func(s *coinService) { backup = s.exportUnderLoad(rand.New(rand.NewPCG(seed, 0)), seed%4 == 0, totals) })
+			limits := entity.Kind[purse]{MaxQueue: [...]int{0, 20}[seed/3%2], MaxAttempts: int(seed / 6 % 2)}
+			withLimitedCoins(t, modes, limits, func(s *coinService) { backup = s.exportUnderLoad(rand.New(rand.NewPCG(seed, 0)), seed%4 == 0, totals) })
 			if backup != nil {
-				withCoins(t, modes, func(s *coinService) { s.checkImport(backup) })
+				withLimitedCoins(t, modes, limits, func(s *coinService) { s.checkImport(backup) })
 			}
 		})
 	}
@@ -66,6 +71,10 @@ type coinService struct {
 }
 
 func withCoins(t *testing.T, modes [2]mode, test func(*coinService)) {
+	withLimitedCoins(t, modes, entity.Kind[purse]{}, test)
+}
+
+func withLimitedCoins(t *testing.T, modes [2]mode, limits entity.Kind[purse], test func(*coinService)) {
 	withBank(t, 3, memoryMode, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		s := &coinService{bank: b, modes: modes, hostsOf: make(map[string][]*entity.Host)}
 		store := newFaultyStore()
@@ -73,6 +82,7 @@ func withCoins(t *testing.T, modes [2]mode, test func(*coinService)) {
 		for _, node := range b.Nodes() {
 			for i := range purseKinds {
 				kind := s.purses(i)
+				kind.MaxQueue, kind.MaxAttempts = limits.MaxQueue, limits.MaxAttempts
 				if modes[i] == storeMode {
 					kind.Store = store
 				}
@@ -98,10 +108,15 @@ func (s *coinService) purses(i int) entity.Kind[purse] {
 	}
 	return entity.Kind[purse]{Name: purseKinds[i], Handlers: []entity.Handler[purse]{
 		entity.Handle(takeCoin[i], func(ctx context.Context, tx *entity.Tx[purse], c coin) (struct{}, error) {
-			if c.Hops > 0 {
+			switch {
+			case c.Hops > 0:
 				c.Hops--
 				send(tx, c)
-			} else {
+			case c.Fails:
+				return struct{}{}, errOverdrawn
+			case c.Waits:
+				return struct{}{}, errors.Join(errOverdrawn, entity.RetryAfter(time.Hour))
+			default:
 				tx.State.Coins = append(tx.State.Coins, c.Number)
 			}
 			return struct{}{}, spend(ctx, time.Duration(c.Seed%20)*time.Millisecond)
@@ -123,6 +138,12 @@ func (s *coinService) purses(i int) entity.Kind[purse] {
 func (s *coinService) exportUnderLoad(r *rand.Rand, changes bool, totals map[string]int) (backup []entity.Exported) {
 	for number := range coinCount {
 		_, err := takeCoin[0].Call(s.t.Context(), s.Node("n1"), fmt.Sprint(number%purseKeys), coin{Number: number})
+		s.succeed(err)
+	}
+
+	for key := range r.IntN(4) {
+		fails := r.IntN(2) == 0
+		_, err := spendCoin[0].Call(s.t.Context(), s.Node("n1"), fmt.Sprint(key), coin{Hops: r.IntN(2), Seed: key, Fails: fails, Waits: !fails})
 		s.succeed(err)
 	}
 

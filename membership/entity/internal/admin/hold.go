@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -12,8 +13,7 @@ import (
 
 // The events with which an export suspends delivery. Request.Name is the ID of its hold.
 const (
-	// HoldEvent begins a hold. Reply.Hosts names the hosts that have it, and Reply.Count counts those of them
-	// that serve [JournalEvent].
+	// HoldEvent begins a hold. Reply.Hosts names the hosts that have it.
 	HoldEvent = "hold"
 
 	// RenewHoldEvent extends a hold by pause.HoldTime.
@@ -28,6 +28,8 @@ const (
 	QuietEvent = "quiet"
 )
 
+var errNoHold = errors.New("the host has started during the export, has lost contact with it, or has held back too many messages for it")
+
 // toAllReplicas is like toAll, but fails if an instance outside the cluster may be running a handler.
 func (g *Gateway) toAllReplicas(ctx context.Context, event string, q Request) (Reply, error) {
 	if err := g.checkReplicas(q.Kind, func(membership.Replica) bool { return true }); err != nil {
@@ -40,6 +42,7 @@ func (h *Host) handleHold(_ context.Context, q Request) (Reply, error) {
 	if h.Pause != nil {
 		h.Pause.Hold(q.Name)
 	}
+	// Count tells an exporter of the last release that the host serves JournalEvent.
 	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}, Count: 1}, nil
 }
 
@@ -57,6 +60,16 @@ func (h *Host) handleReleaseHold(_ context.Context, q Request) (Reply, error) {
 	return Reply{}, nil
 }
 
+// BreakHold ends the hold of an export on all hosts of a kind, which fails that export. A host that misses the
+// request is released by the export itself, which finds the others' holds gone.
+func (h *Host) BreakHold(kind, id string) {
+	h.Log.Warn("ending an entity export that holds back too many messages in memory", "to", kind)
+	_, _ = h.gateway().Do(h.Life, ReleaseHoldEvent, Request{Kind: kind, Name: id})
+}
+
+// gateway returns a client of the gateway on the host's own node.
+func (h *Host) gateway() Client { return Client{h.Routes.Router(h.Kind).Cluster().Kernel(), h.Self} }
+
 func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 	if h.Pause == nil {
 		return Reply{}, nil
@@ -66,7 +79,7 @@ func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 	case q.Name == "" && !h.Pause.Paused():
 		return Reply{}, fmt.Errorf("%w: kind %q must be paused while its messages are exported", transport.ErrBadRequest, h.Kind)
 	case q.Name != "" && !held:
-		return Reply{}, fmt.Errorf("kind %q may have delivered messages, because its host has started during the export, or has lost contact with it", h.Kind)
+		return Reply{}, fmt.Errorf("kind %q may have delivered messages, because %w", h.Kind, errNoHold)
 	}
 
 	if err := h.Messages.AwaitAttempts(ctx, q.Kinds); err != nil {

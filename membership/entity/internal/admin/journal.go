@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -18,8 +17,6 @@ const JournalEvent = "journal"
 
 // journalPageBytes limits a page of a journal.
 const journalPageBytes = 4 << 20
-
-var errNoJournal = errors.New("the host has started during the export, or has lost contact with it")
 
 // A JournalPage holds consecutive entries of a [commit.Journal].
 type JournalPage struct {
@@ -46,7 +43,7 @@ func (h *Host) handleJournal(ctx context.Context, q Request) (Reply, error) {
 	j, began := h.Journals.Begin(q.Name)
 	if _, held := h.Pause.Arrivals(q.Name); !held {
 		h.Journals.End(q.Name)
-		return Reply{}, errNoJournal
+		return Reply{}, errNoHold
 	}
 	if j.Await(ctx) != nil {
 		return Reply{}, fmt.Errorf("%w: a commit of kind %q is still running", transport.ErrTimeout, h.Kind)
@@ -64,7 +61,7 @@ func (h *Host) handleJournal(ctx context.Context, q Request) (Reply, error) {
 func (h *Host) exportJournal(_ context.Context, q Request) (Reply, error) {
 	j := h.Journals.Get(q.Name)
 	if j == nil {
-		return Reply{}, errNoJournal
+		return Reply{}, errNoHold
 	}
 	entries, more, err := j.Read(q.Limit, journalPageBytes)
 	if err != nil {

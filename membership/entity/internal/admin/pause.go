@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
 // ReloadPauseEvent makes the hosts of a kind read its pause from their store.
 const ReloadPauseEvent = "reload-pause"
+
+// RenewPauseEvent renews the claim of Request.Name to a temporary pause.
+const RenewPauseEvent = "renew-pause"
 
 // toAllTimed forwards a request to every member, with the time that orders it among others.
 func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Reply, error) {
@@ -24,10 +28,28 @@ func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Repl
 }
 
 func (h *Host) handlePause(ctx context.Context, q Request) (Reply, error) {
+	_, _ = h.handleRenewPause(ctx, q) // it cannot fail
 	return Reply{}, h.setPaused(ctx, true, q)
 }
 
+func (h *Host) handleRenewPause(_ context.Context, q Request) (Reply, error) {
+	if h.Pause != nil && q.Name != "" {
+		h.Pause.Claim(q.Name)
+	}
+	return Reply{}, nil
+}
+
+// handleResume leaves a temporary pause to its other owners. Reply.Count is 1 if the caller must ask again, because none
+// of them has renewed its claim since the caller's first request. They may have been killed.
 func (h *Host) handleResume(ctx context.Context, q Request) (Reply, error) {
+	if h.Pause != nil && q.Name != "" {
+		switch age := h.Pause.Disclaim(q.Name); {
+		case age < min(q.Age, pause.ClaimTime):
+			return Reply{}, nil
+		case age < pause.ClaimTime:
+			return Reply{Count: 1}, nil
+		}
+	}
 	return Reply{}, h.setPaused(ctx, false, q)
 }
 

@@ -84,7 +84,7 @@ type Committer interface {
 
 	// Replace commits s without a run, after Load, even if that could not read the metadata. It
 	// keeps the receipts, adds the request IDs of an export, and ends the backoff of the alarm. In
-	// memory mode it takes the field Imported too.
+	// memory mode it takes the field Imports too.
 	Replace(ctx context.Context, s Snapshot, exported *dedup.Meta) error
 
 	// Delete is like Replace for a snapshot without a state. It leaves no data in the replies of

@@ -128,7 +128,9 @@ func needsReceipt(r *Run) bool {
 // addReceiptLocked records the run of a message.
 func (c *memoryCommitter) addReceiptLocked(r *Run) {
 	now := time.Now()
-	c.meta.Imported = 0
+	if !r.Result.Failed() {
+		c.meta.Imports.Add(&r.Invocation, len(c.committed.State) > 0)
+	}
 	switch {
 	case r.Invocation.Store != "":
 		c.meta.AddRow(r.Invocation.Message, now)
@@ -145,14 +147,6 @@ func (c *memoryCommitter) addReceiptLocked(r *Run) {
 }
 
 func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
-	state := c.committed.State
-	if r.Changed {
-		state = r.State
-	}
-	if r.Invocation.Message != "" && r.Invocation.Store == "" && !r.Result.Failed() && len(state) > 0 {
-		r.Result = protocol.LeftState
-	}
-
 	receipt := needsReceipt(r)
 	if !r.Changed && len(r.Messages) == 0 && !receipt {
 		return nil

@@ -14,7 +14,7 @@ import (
 func (c *memoryCommitter) Replace(_ context.Context, s Snapshot, exported *dedup.Meta) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.committed, c.meta.Imported = s, exported.Imported
+	c.committed, c.meta.Imports = s, exported.Imports
 	s.SaveAlarms(&c.meta)
 	c.mode.Alarms.Set(c.key, 0) // an alarm that keeps its time would also keep its backoff
 	c.mode.Alarms.Set(c.key, s.Alarm)
@@ -22,7 +22,7 @@ func (c *memoryCommitter) Replace(_ context.Context, s Snapshot, exported *dedup
 }
 
 func (c *memoryCommitter) Delete(ctx context.Context, s Snapshot) error {
-	return c.Replace(ctx, s, new(dedup.Meta))
+	return c.Replace(ctx, s, &dedup.Meta{Imports: c.meta.Imports})
 }
 
 func (c *memoryCommitter) Erase(ctx context.Context, s Snapshot) error {

@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -46,6 +47,8 @@ func (m *Meta) Begin(now time.Time) {
 // recognizes no call or message.
 func (m *Meta) Retention() time.Duration {
 	switch {
+	case len(m.Imports.Messages) > 0: // an import can be repeated at any time
+		return math.MaxInt64
 	case len(m.rows.Hashes) > 0:
 		return rowsTTL
 	case len(m.sessions) > 0:
@@ -61,11 +64,12 @@ func (m *Meta) DropReceipts() {
 	}
 	m.sessions = nil
 	m.rows.keepLast(8)
+	m.Imports.summarize()
 }
 
 // MergeReceipts adds the receipts of other, which belongs to a second state of the same key.
 func (m *Meta) MergeReceipts(other Meta) {
-	m.Imported = 0 // the other state may have received messages
+	m.Imports.merge(other.Imports)
 	m.expired = max(m.expired, other.expired)
 	m.rows.Written = max(m.rows.Written, other.rows.Written)
 	m.rows.Hashes = slices.Concat(other.rows.Hashes, m.rows.Hashes)

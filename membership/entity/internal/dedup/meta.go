@@ -46,9 +46,8 @@ type Meta struct {
 	// Moved describes the key's further requests.
 	Moved Moved
 
-	// Imported is the hash of the state that an import has written in memory mode, until the key receives a
-	// message. It is otherwise 0.
-	Imported uint64
+	// Imports is the mark of a key in memory mode.
+	Imports Imports
 
 	expired  int64 // the expiry watermark: the latest start of a call in a dropped session
 	sessions []session

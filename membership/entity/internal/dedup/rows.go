@@ -53,7 +53,7 @@ func (m *Meta) AddRow(id string, now time.Time) {
 // TrimForStore drops the entries that a store does not need, which it would write with each commit.
 func (m *Meta) TrimForStore() {
 	m.rows.keepLast(maxImportedRows)
-	m.Imported = 0
+	m.Imports = Imports{}
 }
 
 func (r *consumedRows) keepLast(n int) {

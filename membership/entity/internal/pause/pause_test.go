@@ -88,7 +88,7 @@ func TestFailingStoreLeavesTheDecision(t *testing.T) {
 		t.Errorf("Set = %v, want ErrStore", err)
 	}
 	s.Refresh(t.Context())
-	if s.Admit() {
+	if s.Admit() == nil {
 		t.Error("the pause has ended")
 	}
 }
@@ -137,11 +137,11 @@ func TestStaleReadDoesNotEndALeasedPause(t *testing.T) {
 			s.Confirm()
 		}
 		s.Refresh(t.Context())
-		if s.Confirm() && s.Admit() {
+		if s.Confirm() && s.Admit() == nil {
 			t.Error("a handler may start during the second pause")
 		}
 		set(t, s, false, 4)
-		if !s.Confirm() || !s.Admit() {
+		if !s.Confirm() || s.Admit() != nil {
 			t.Error("no handler may start after a request to resume")
 		}
 	})

@@ -18,10 +18,19 @@ var (
 	ErrReleased = errors.New("the host has released the row")
 )
 
+// An ExportHold is an [ErrPaused] that only an export causes. Its value is the ID of the export's hold.
+type ExportHold string
+
+func (ExportHold) Error() string { return ErrPaused.Error() }
+
+// Unwrap returns [ErrPaused].
+func (ExportHold) Unwrap() error { return ErrPaused }
+
 // Refusal returns the reply for one of those reasons. It has the code of [ErrShed], so that the caller
 // keeps the message, and tries again later. Its text is part of the protocol.
 func Refusal(reason error) error {
-	return &genserver.Error{Code: CodeOf(ErrShed), Text: reason.Error()}
+	hold, _ := reason.(ExportHold)
+	return &genserver.Error{Code: CodeOf(ErrShed), Text: reason.Error(), Data: []byte(hold)}
 }
 
 // RefusalReason returns the argument of the [Refusal] that err wraps, or nil.
@@ -29,6 +38,9 @@ func RefusalReason(err error) error {
 	remote, ok := errors.AsType[*genserver.Error](err)
 	if !ok || remote.Code != CodeOf(ErrShed) || HandlerError(err) != nil {
 		return nil
+	}
+	if remote.Text == ErrPaused.Error() && len(remote.Data) > 0 {
+		return ExportHold(remote.Data)
 	}
 	for _, reason := range []error{ErrPaused, ErrExhausted, ErrReleased} {
 		if remote.Text == reason.Error() {

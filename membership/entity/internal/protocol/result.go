@@ -85,9 +85,6 @@ func (r Result) Earliness() time.Duration {
 	return time.Duration(max(by, 0))
 }
 
-// LeftState is the result of a message that has left its key in memory mode with a state. Its data is no valid reply.
-var LeftState = Result{ResultReply, 0xff}
-
 // Failed reports whether the handler failed.
 func (r Result) Failed() bool { return len(r) > 0 && r[0] == ResultFailure }
 

@@ -74,16 +74,17 @@ func TouchPause(ctx context.Context, b Backend, kind string) (paused bool, _ err
 
 // NextPause returns a kind's pause and its owner after a request, which may have an owner too.
 //
-// A pause with an owner is temporary, as for an import. A resumption with an owner ends only that owner's pause. Any
-// other request for a pause takes it over, so that it lasts until a resumption without an owner.
+// A pause with an owner is temporary, as for an import. A request without an owner makes it last until a resumption
+// without an owner. A temporary pause keeps its first owner, because [BeginRestore] takes any other change of the record
+// for a resumption. Any owner can end it, so the caller must know that no other still needs it.
 func NextPause(wasPaused bool, oldOwner string, paused bool, owner string) (isPaused bool, newOwner string) {
 	switch {
-	case paused && (!wasPaused || owner == oldOwner):
-		return true, owner
-	case paused:
-		return true, ""
-	case wasPaused && owner != "" && owner != oldOwner:
+	case owner == "":
+		return paused, ""
+	case wasPaused && (paused || oldOwner == ""):
 		return true, oldOwner
+	case paused:
+		return true, owner
 	}
 	return false, ""
 }

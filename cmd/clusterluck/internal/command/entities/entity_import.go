@@ -23,7 +23,7 @@ after an interruption. --timeout limits each batch, by default to 1m.
 The hosts keep serving calls. With --all, the messages and alarms of the imported kinds are paused,
 and stay so if only some states were imported. A named kind is paused only if it has no states yet,
 until the import ends; if the export has messages for it, it is paused as with --all.
-A kind that was paused before stays paused.
+Delivery resumes after the last of several imports, unless an operator has paused the kind.
 
 import checks a file before it writes anything, and exits 2 if it is truncated, malformed or of
 another kind, or has two different states of one key. In a pipe, it finds such a fault only after

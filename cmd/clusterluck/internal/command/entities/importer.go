@@ -90,15 +90,18 @@ func (im *importer) run(ctx context.Context, paths []string) error {
 		im.sources = append(im.sources, source)
 	}
 	return askEntities(ctx, im.env, func(_ context.Context, a entity.Admin) error {
+		ctx, cancel := context.WithCancel(ctx) // tells later imports that this one no longer needs its pauses
+		defer cancel()
 		im.admin = a
 		im.pause = importPause{env: im.env, admin: a, onlyEmpty: !im.target.all && !im.messages}
+		im.pause.resumes = make(map[string]func(context.Context) error)
 		err := im.importAll(ctx)
 		// An import of one kind's states always resumes, because scripts repeat it until it succeeds, and do nothing more.
 		if err != nil && im.sent && (im.target.all || im.messages) {
 			im.pause.keep()
 			return err
 		}
-		return errors.Join(err, im.pause.resume(ctx))
+		return errors.Join(err, im.pause.resume(ctx, err == nil))
 	})
 }
 

@@ -30,22 +30,27 @@ type Dispatcher struct {
 	// Moved, if not nil, is called when messages enter or leave by a parcel. It may not call the dispatcher.
 	Moved func()
 
+	// BreakHold fails the export whose hold on a kind keeps too many messages in the outbox. It may block.
+	BreakHold func(kind, id string)
+
 	// mu guards the fields below and the deliveries.
 	mu       sync.Mutex
 	messages Pool                 // sent by this host's entities
 	alarms   Pool                 // taken from the Schedule
 	accepted map[string]*Delivery // by ID
-	imported map[uint64]bool      // by importName
 
 	// handedOver counts the messages that another host has taken, and whose deliveries have yet to end.
 	handedOver int
+
+	// These fields are the room that exports have added to the limits of the messages; see excuseLocked.
+	extraCount, extraBytes int
+	brokenHold             protocol.ExportHold // the last argument of BreakHold
 }
 
 // New returns an empty outbox.
 func New(c delivery.Config) *Dispatcher {
 	x := &Dispatcher{Config: c, Reporter: delivery.NewReporter(c), router: c.Routes.Router(c.Kind), accepted: make(map[string]*Delivery)}
 	x.deliver = x.deliverMessage
-	x.imported = make(map[uint64]bool)
 	x.messages.receivers = make(map[string]*receiver)
 	x.alarms.receivers = make(map[string]*receiver)
 	return x
@@ -140,6 +145,8 @@ func (x *Dispatcher) holdLocked(d *Delivery, capacity int) bool {
 func (x *Dispatcher) removeLocked(d *Delivery) {
 	d.Pool.Shares.Remove(d.Receiver())
 	d.Pool.Bytes -= len(d.Body)
+	x.extraCount = min(x.extraCount, x.messages.Shares.Total())
+	x.extraBytes = min(x.extraBytes, x.messages.Bytes)
 	if d.HandedOver {
 		x.handedOver--
 	}

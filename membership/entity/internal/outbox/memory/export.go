@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -34,6 +36,23 @@ func (x *Dispatcher) AwaitAttempts(ctx context.Context, kinds []string) error {
 		case !backoff.Wait(ctx, flow.PollMax, nil):
 			return fmt.Errorf("%w: a message of kind %q is still running", transport.ErrTimeout, x.Kind)
 		}
+	}
+}
+
+// excuseLocked makes room for a message that the hold of an export has just refused, so that the calls of its sender
+// do not fail. At the limit of that room, it fails the export instead.
+//
+// The room shrinks only as the outbox empties. If it ended with the hold, the backlog would still fail the calls.
+func (x *Dispatcher) excuseLocked(d *Delivery, hold protocol.ExportHold) {
+	switch {
+	case d.wasHeld:
+	case x.extraCount < maxCascade && x.extraBytes < policy.MaxPoolBytes:
+		d.wasHeld = true
+		x.extraCount++
+		x.extraBytes += len(d.Body)
+	case hold != x.brokenHold:
+		x.brokenHold = hold
+		go x.BreakHold(d.Kind, string(hold))
 	}
 }
 

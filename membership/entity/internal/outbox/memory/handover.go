@@ -27,7 +27,7 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		}
 		m := protocol.ParcelMessage{
 			ID: d.ID, Kind: d.Kind, Key: []byte(d.Key), Method: d.Method, Body: d.Body,
-			Age: time.Since(d.Created), Failures: d.Backoff.Failures, Imported: x.imported[importName(d.ID)],
+			Age: time.Since(d.Created), Failures: d.Backoff.Failures, Imported: d.Imported,
 		}
 		if policy.Classify(d.Err) == policy.Postponed {
 			m.Wait = max(time.Until(d.DueAgain), 0)
@@ -58,7 +58,6 @@ func (x *Dispatcher) handOverLocked(detached []*Delivery) {
 		d.HandedOver = true
 		x.handedOver++
 		delete(x.accepted, d.ID)
-		delete(x.imported, importName(d.ID))
 	}
 	emptied := make(map[string]bool) // each queue is searched once
 	for _, d := range detached {
@@ -100,15 +99,13 @@ func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
 	x.noteMoved(parcel)
 	now := time.Now()
 	for _, m := range parcel {
-		if m.Imported {
-			x.imported[importName(m.ID)] = true
-		}
 		if x.accepted[m.ID] != nil {
 			continue
 		}
 		d := &Delivery{
 			ID: m.ID, Kind: m.Kind, Key: string(m.Key), Method: m.Method, Body: m.Body, Created: now.Add(-m.Age),
 			Pool:     &x.messages,
+			Imported: m.Imported,
 			Backoff:  policy.BackoffAfter(m.Failures, policy.FirstMessageDelay),
 			Progress: route.ResumeMessage(x.Routes.Router(m.Kind), m.Doubt),
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/delivery"
@@ -43,7 +42,7 @@ func (x *Dispatcher) fitsLocked(n int, higher bool) bool {
 	if higher {
 		maxCount, maxBytes = max(2*maxCount, maxCascade), 2*maxBytes
 	}
-	return x.messages.Shares.Total()+n <= maxCount && x.messages.Bytes < maxBytes
+	return x.messages.Shares.Total()+n <= maxCount+x.extraCount && x.messages.Bytes < maxBytes+x.extraBytes
 }
 
 // Obstacle implements outbox.Outbox. A host in either mode accepts a message from memory.
@@ -203,14 +202,11 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 
 // deliverMessage runs a message at its key's owner.
 func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
-	ctx, inv, err := delivery.InvocationOf(ctx, &d.Message, protocol.Invocation{Retries: d.Attempts - 1, Ticket: d.ticket})
+	ctx, inv, err := delivery.InvocationOf(ctx, &d.Message, protocol.Invocation{Retries: d.Attempts - 1, Ticket: d.ticket, Imported: d.Imported})
 	if err != nil {
 		return err
 	}
-	result, err := x.Routes.Method(d.Kind, d.Method).Deliver(ctx, d.Key, inv, d.Progress)
-	if slices.Equal(result, protocol.LeftState) {
-		x.forgetImport(d.ID)
-	}
+	_, err = x.Routes.Method(d.Kind, d.Method).Deliver(ctx, d.Key, inv, d.Progress)
 	return err
 }
 
@@ -252,6 +248,10 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 
 // postponeLocked counts the failure of a message, if it is one, and parks it or starts its backoff.
 func (x *Dispatcher) postponeLocked(d *Delivery) {
+	if hold, ok := errors.AsType[protocol.ExportHold](d.Err); ok {
+		x.excuseLocked(d, hold)
+	}
+
 	var delay time.Duration
 	if protocol.IsRefusal(d.Err) {
 		delay = policy.PausedDelay(time.Since(d.Created))

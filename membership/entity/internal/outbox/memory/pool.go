@@ -33,6 +33,8 @@ type Delivery struct {
 	Dropped    bool               // by an operator, or because it was handed over
 	HandedOver bool               // another host has taken it
 	Parked     bool               // until an operator's retry
+	Imported   bool               // it comes from an export, so its receiver records the delivery
+	wasHeld    bool               // the hold of an export has refused it
 	Progress   *route.Message
 }
 
