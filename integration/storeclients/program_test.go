@@ -71,33 +71,31 @@ func (p program) pause() time.Duration {
 
 // play runs a program on the fake clock.
 func play(t *testing.T, p program) (r result) {
-	synctest.Test(t, func(t *testing.T) { r = p.run(t) })
+	synctest.Test(t, func(t *testing.T) {
+		clients := p.start(t)
+		took, errs := make([]time.Duration, p.writes()), make([]error, p.writes())
+		var writes sync.WaitGroup
+		for i := range p.writes() {
+			writes.Go(func() {
+				start := time.Now()
+				errs[i] = p.write(t.Context(), clients[i%len(clients)], i)
+				took[i] = time.Since(start)
+			})
+			time.Sleep(p.pause())
+		}
+		writes.Wait()
+		time.Sleep(6 * time.Second) // a write that has failed can still take effect
+
+		slices.Sort(took)
+		failures := len(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+		r = result{
+			failed: roundUp(100*failures, p.writes()),
+			median: roundUp(took[len(took)/2], time.Millisecond),
+			worst:  roundUp(took[len(took)-1], time.Millisecond),
+			newest: p.findNewest(t, clients[0]),
+		}
+	})
 	return r
-}
-
-func (p program) run(t *testing.T) result {
-	clients := p.start(t)
-	took, errs := make([]time.Duration, p.writes()), make([]error, p.writes())
-	var writes sync.WaitGroup
-	for i := range p.writes() {
-		writes.Go(func() {
-			start := time.Now()
-			errs[i] = p.write(t.Context(), clients[i%len(clients)], i)
-			took[i] = time.Since(start)
-		})
-		time.Sleep(p.pause())
-	}
-	writes.Wait()
-	time.Sleep(6 * time.Second) // a write that has failed can still take effect
-
-	slices.Sort(took)
-	failures := len(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
-	return result{
-		failed: roundUp(100*failures, p.writes()),
-		median: roundUp(took[len(took)/2], time.Millisecond),
-		worst:  roundUp(took[len(took)-1], time.Millisecond),
-		newest: p.findNewest(t, clients[0]),
-	}
 }
 
 func roundUp[N int | time.Duration](n, unit N) int { return int((n + unit - 1) / unit) }
