@@ -32,7 +32,7 @@ func (c *Cache) RemoveServer(id string) bool {
 
 // Set stores a value on the key's owner and on its other replicas.
 func (c *Cache) Set(key, value string) {
-	for _, id := range c.ring.AppendZoneOwners(nil, key, c.replicas) {
+	for _, id := range c.ring.Owners(key, c.replicas) {
 		c.servers[id][key] = value
 	}
 }

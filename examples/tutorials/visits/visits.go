@@ -36,7 +36,7 @@ func routes(node *membership.Cluster) http.Handler {
 		}
 	})
 	mux.HandleFunc("GET /owners/{key}", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(w, pool.Ring().AppendZoneOwners(nil, r.PathValue("key"), 2))
+		fmt.Fprintln(w, pool.Ring().Owners(r.PathValue("key"), 2))
 	})
 	mux.HandleFunc("POST /visits/{key}", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
