@@ -68,6 +68,30 @@ func TestSiblingsMatchWriteHistory(t *testing.T) {
 	props.TestingRun(t)
 }
 
+// The same must hold if each state reaches its replica through one of its own encodings.
+func TestSiblingsKeepTheirHistoryInTheirEncodings(t *testing.T) {
+	props := gopter.NewProperties(propertyParams(100, 40))
+	forms := []struct {
+		name      string
+		marshal   func(store) ([]byte, error)
+		unmarshal func(*store, []byte) error
+	}{
+		{"binary", store.MarshalBinary, (*store).UnmarshalBinary},
+		{"JSON", store.MarshalJSON, (*store).UnmarshalJSON},
+	}
+	for _, form := range forms {
+		sync := func(s, o *store) bool {
+			var received store
+			if err := form.unmarshal(&received, testenv.Must(form.marshal(*o))); err != nil {
+				t.Error(err)
+			}
+			return s.Sync(&received)
+		}
+		props.Property(form.name, prop.ForAll(func(rs []request) string { return siblingHistory(rs, sync) }, genRequests()))
+	}
+	props.TestingRun(t)
+}
+
 // The property must catch a sync that keeps the values of only one side.
 func TestSiblingHistoriesFindMutants(t *testing.T) {
 	for name, sync := range map[string]func(s, o *store) bool{
