@@ -2,7 +2,7 @@
 # Writes an archive for each platform, and checksums.txt, to dist/.
 #
 #   PLATFORMS   the OS/ARCH pairs to build, separated by spaces or commas
-#   VERSION     the version to stamp; by default the nearest tag or the commit
+#   VERSION     the version to stamp; by default each command's nearest tag, or the commit
 #   DIST        another directory than dist
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 commands=(./cmd/clusterluck ./cmd/ringbench)
 platforms=${PLATFORMS:-linux/amd64 linux/arm64 darwin/arm64 windows/amd64}
-version=${VERSION:-$(git describe --tags --match 'v*' --always --dirty)}
+version=${VERSION:-$(described_version .)}
 mkdir -p "${DIST:-dist}"
 dist=$(cd "${DIST:-dist}" && pwd)
 tmp=$(mktemp -d)
@@ -18,7 +18,11 @@ trap 'rm -rf "$tmp"' EXIT
 
 # build DIR builds both commands for GOOS and GOARCH.
 build() {
-	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X $root/internal/buildinfo.version=$version" -o "$1/" "${commands[@]}"
+	local command stamp
+	for command in "${commands[@]}"; do
+		stamp=${VERSION:-$(described_version "${command#./}")}
+		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X $root/internal/buildinfo.version=$stamp" -o "$1/" "$command"
+	done
 }
 
 mkdir -p "$tmp/common/completions"

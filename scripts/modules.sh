@@ -7,6 +7,24 @@ root=$(sed -n 's/^module //p' go.mod)
 # The released modules, by directory, each after the siblings that it requires.
 released=(. transport membership membership/replicated/boltstore membership/replicated/pebblestore observe cmd/ringbench cmd/clusterluck)
 
+# is_stable DIR succeeds if the module in DIR is released as v1. The others are released as v0.
+is_stable() { [[ $1 = . || $1 = cmd/ringbench ]]; }
+
+# dir_of MODULE prints the directory of a module of this project.
+dir_of() {
+	local dir=${1#"$root"}
+	dir=${dir#/}
+	echo "${dir:-.}"
+}
+
+# version_of DIR prints the version of a module in the release of the versions $stable and $beta.
+version_of() {
+	if is_stable "$1"; then echo "$stable"; else echo "$beta"; fi
+}
+
+# tag_prefix DIR prints the text that precedes the version in the tags of a module.
+tag_prefix() { [ "$1" = . ] || echo "$1/"; }
+
 # use_local_remote DIR copies HEAD and the tags to a new bare repository in DIR,
 # and makes the go command fetch this project's modules from there.
 use_local_remote() {
@@ -31,9 +49,14 @@ siblings() {
 	awk -v root="$root" '$1 == "require" { $0 = $2 " " $3 } index($1, root) == 1 && $2 ~ /^v/ { print $1, $2 }' "$1/go.mod"
 }
 
-# final_versions prints the tagged versions that are not release candidates, oldest first.
+# final_versions DIR prints the tagged versions of a module that are not release candidates, oldest first.
 final_versions() {
-	git tag --list --sort=version:refname 'v[0-9]*' | sed /-/d
+	git tag --list --sort=version:refname "$(tag_prefix "$1")v[0-9]*" | sed -e 's|.*/||' -e /-/d
+}
+
+# described_version DIR prints a module's version at HEAD: its nearest tag, or else the commit.
+described_version() {
+	git describe --tags --match "$(tag_prefix "$1")v*" --always --dirty | sed 's|.*/||'
 }
 
 # repository_path URL prints the host and the path of a git URL, in the form of a module path.

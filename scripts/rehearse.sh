@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the commit at HEAD as a user would: from main, from a rehearsed release
-# candidate, and from the release that follows it. A temporary repository stands in
+# candidate, and from the release that follows it. It then raises only the root module to a later
+# release. A temporary repository stands in
 # for the public one. The durable tutorial needs the programs of PostgreSQL.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,37 +12,71 @@ fail() {
 	exit 1
 }
 
-# install VERSION WANT builds a program with each library, and installs both
-# commands, whose version must contain WANT. It ends in the last program's module.
+# new_program PACKAGE... enters a new module whose program imports the packages.
+new_program() {
+	cd "$(mktemp -d "$tmp/user.XXXXXX")"
+	{
+		echo 'package main'
+		printf 'import _ "%s"\n' "${@/#/$root/}"
+		echo 'func main() {}'
+	} >main.go
+	go mod init example.com/user
+}
+
+# install [WANT] builds a program with each library, and installs both commands, at the versions $stable
+# and $beta. If those are main, the commands' versions must contain WANT. It ends in the last program's module.
 install() {
-	local package command
-	for package in hashring vectorclock "${released[@]}"; do
-		case $package in . | cmd/*) continue ;; esac
-		echo "-- go get $package@$1"
-		cd "$(mktemp -d "$tmp/user.XXXXXX")"
-		printf 'package main\nimport _ "%s"\nfunc main() {}\n' "$root/$package" >main.go
-		go mod init example.com/user
-		go get "$root/$package@$1"
+	local package dir version command
+	for package in hashring vectorclock "${libraries[@]}"; do
+		dir=$package
+		[ -e "$checkout/$dir/go.mod" ] || dir=.
+		version=$(version_of "$dir")
+		echo "-- go get $package@$version"
+		new_program "$package"
+		go get "$root/$package@$version"
 		go run .
 		go mod tidy
-		[ "$1" = main ] || go list -m all | expect_version "$1"
+		[ "$version" = main ] || go list -m all | expect_versions
 	done
 	for command in ringbench clusterluck; do
-		echo "-- go install $command@$1"
-		go install "$root/cmd/$command@$1"
-		"$GOBIN/$command" version | grep -F "$2"
-		[ "$1" = main ] || go version -m "$GOBIN/$command" | awk '$1 == "mod" || $1 == "dep" { print $2, $3 }' | expect_version "$1"
+		version=$(version_of "cmd/$command")
+		echo "-- go install $command@$version"
+		go install "$root/cmd/$command@$version"
+		"$GOBIN/$command" version | grep -F "${1:-$version}"
+		[ "$version" = main ] || go version -m "$GOBIN/$command" | awk '$1 == "mod" || $1 == "dep" { print $2, $3 }' | expect_versions
 	done
 	"$GOBIN/ringbench" list >/dev/null
 }
 
-# expect_version VERSION reads lines of "module version", and fails unless all modules
-# of this project have VERSION.
-expect_version() {
-	local ours
+# expect_versions reads lines of "module version", and fails unless each module of this project has
+# its version of $stable and $beta.
+expect_versions() {
+	local ours module version
 	ours=$(grep "^$root") || fail "found no module of this project"
 	echo "$ours"
-	[ "$(cut -d ' ' -f 2 <<<"$ours" | sort -u)" = "$1" ] || fail "want only version $1"
+	while read -r module version; do
+		[ "$version" = "$(version_of "$(dir_of "$module")")" ] || fail "$module has the wrong version"
+	done <<<"$ours"
+}
+
+# raise_root OLD builds a program with every library at the version OLD, and the root module at $stable.
+raise_root() {
+	local package packages=()
+	echo "-- the libraries at $1, with the root module at $stable"
+	for package in "${libraries[@]}"; do
+		packages+=("$root/$package@$1")
+	done
+	new_program "${libraries[@]}"
+	go get "${packages[@]}"
+	go get "$root@$stable"
+	go mod tidy
+	go run .
+	go list -m all | beta=$1 expect_versions
+}
+
+# next_minor DIR FIRST prints the minor version that follows a module's last release, or FIRST if it has none.
+next_minor() {
+	final_versions "$1" | awk -F . -v following="$2" '{ following = $1 "." $2 + 1 ".0" } END { print following }'
 }
 
 # start_next_version adds the unreleased section, which the changelog lacks just after a release.
@@ -50,21 +85,25 @@ start_next_version() {
 	git commit -qam "docs: start the next version"
 }
 
-# refuse VERSION fails if release.sh accepts VERSION.
+# refuse STABLE BETA fails if release.sh accepts the versions.
 refuse() {
 	local status=0
-	scripts/release.sh "$1" 2>/dev/null || status=$?
-	[ $status = 2 ] || fail "scripts/release.sh $1 exits $status, want 2"
+	scripts/release.sh "$@" 2>/dev/null || status=$?
+	[ $status = 2 ] || fail "scripts/release.sh $* exits $status, want 2"
 }
 
-# release VERSION publishes a version from the clone to the temporary repository.
+# release publishes $stable and $beta from the clone to the temporary repository.
 release() {
 	local dir
-	echo "-- release $1"
-	scripts/release.sh "$1" 2>"$tmp/warnings" | sh -eux || fail "cannot release $1: $(cat "$tmp/warnings")"
+	echo "-- release $stable and $beta"
+	scripts/release.sh "$stable" "$beta" 2>"$tmp/warnings" | sh -eux || fail "cannot release $stable: $(cat "$tmp/warnings")"
 	grep -F 'warning: origin is' "$tmp/warnings" || fail "scripts/release.sh did not warn of the temporary origin"
-	[ "$(git describe --tags --match 'v*')" = "$1" ] || fail "make dist would not stamp $1"
-	grep -m 1 '^## ' CHANGELOG.md | grep -F "## $1 (" || fail "the changelog does not start with $1"
+	for dir in . cmd/ringbench cmd/clusterluck; do
+		[ "$(described_version "$dir")" = "$(version_of "$dir")" ] || fail "make dist would not stamp the version of $dir"
+	done
+	grep -m 1 '^## ' CHANGELOG.md | grep -F "## $stable and $beta (" || fail "the changelog does not start with $stable"
+	grep -F "$root/hashring@$stable" README.md || fail "the README does not install the ring at $stable"
+	grep -F "$root/membership@$beta" README.md || fail "the README does not install the cluster at $beta"
 	if git grep -nE "$root\S*@main|No version is tagged yet" -- '*.md' ':!docs/appendix'; then
 		fail "these lines are out of date"
 	fi
@@ -103,7 +142,16 @@ use_temporary_cache "$tmp/modules"
 # With -trimpath, the build cache serves a module wherever it is unpacked.
 export GOFLAGS="$GOFLAGS -trimpath" GOBIN=$tmp/bin
 
-install main "$(git describe --tags --exact-match --match 'v*' 2>/dev/null || echo "${commit:0:12}")"
+libraries=()
+for dir in "${released[@]}"; do
+	case $dir in . | cmd/*) ;; *) libraries+=("$dir") ;; esac
+done
+
+# At a release, main has the tagged versions in place of the commit.
+want=${commit:0:12}
+[ -z "$(git tag --points-at HEAD 'v*')" ] || want=v
+stable=main beta=main
+install "$want"
 
 echo "-- the root module's tests, from the read-only module cache"
 go test -short -run 'Golden|Clusterluck|Example|Fuzz' "$root/hashring/..." "$root/vectorclock/..."
@@ -111,8 +159,13 @@ go test -short "$root/internal/..."
 
 git clone -q -c user.name=rehearsal -c user.email=rehearsal@example.com "$tmp/remote.git" "$tmp/tree"
 cd "$tmp/tree"
-for wrong in '' v2.0.0 v0.1 v0.1.0.1 v0.01.0 v1.0.0-rc v1.0.0-rc.01 v1.0.0-beta.1; do
-	refuse "$wrong"
+refuse
+refuse v1.99.0
+refuse v0.99.0 v1.99.0
+refuse v1.99.0 v1.99.0
+refuse v1.99.0 v0.99.0-rc.1
+for wrong in v2.0.0 v1.1 v1.1.0.1 v1.01.0 v1.0.0-rc v1.0.0-rc.01 v1.0.0-beta.1; do
+	refuse "$wrong" v0.99.0
 done
 
 # None of these origins deserves a warning.
@@ -120,23 +173,24 @@ for url in "https://$root" "https://user@$root.git/" "git@${root/\//:}.git" "ssh
 	[ "$(repository_path "$url")" = "$root" ] || fail "$url is not recognized as $root"
 done
 
-# Rehearse the version that comes next.
-latest=$(final_versions | tail -n 1)
-final=v1.0.0
-if [[ $latest = v1.* ]]; then
-	final=v1.$(($(cut -d . -f 2 <<<"$latest") + 1)).0
-	start_next_version
-fi
-candidate=$final-rc.$(($(git tag --list "$final-rc.*" | wc -l) + 1))
-
-for version in "$candidate" "$final"; do
-	release "$version"
-	refuse "$version"
-	(install "$version" "$version")
+# Rehearse the versions that come next.
+[ -z "$(final_versions .)" ] || start_next_version
+final_stable=$(next_minor . v1.0.0) final_beta=$(next_minor transport v0.1.0)
+candidate=-rc.$(($(git tag --list "$final_stable-rc.*" | wc -l) + 1))
+for suffix in "$candidate" ''; do
+	stable=$final_stable$suffix beta=$final_beta$suffix
+	release
+	refuse "$stable" "$beta"
+	(install)
 	follow_tutorials
 done
 
-# With a section to release, only the version can be the reason for a refusal.
+# With a section to release, only the versions can be the reason for a refusal.
 start_next_version
-refuse "$final-rc.99"
-refuse v0.99.0
+stable=$(next_minor . '') beta=$(next_minor transport '')
+refuse "$final_stable-rc.99" "$beta-rc.1"
+refuse "$stable" "$final_beta"
+refuse "$stable" v0.0.99
+
+release
+(raise_root "$final_beta")
