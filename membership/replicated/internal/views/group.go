@@ -46,3 +46,11 @@ func NewGroup(old, new Quorum, node string) Group {
 func (g *Group) MetBy(answered func(Replica) bool) bool {
 	return g.Old.MetBy(answered) && g.New.MetBy(answered)
 }
+
+// FirstOf returns the first of some replicas that is in g, or the zero Replica.
+func (g *Group) FirstOf(replicas []Replica) Replica {
+	if i := slices.IndexFunc(replicas, func(r Replica) bool { return slices.Contains(g.All, r) }); i >= 0 {
+		return replicas[i]
+	}
+	return Replica{}
+}
