@@ -56,16 +56,28 @@ func Lines(s string) string {
 // replacement for invalid UTF-8, which encoding/json does not.
 func JSON(text []byte) []byte {
 	safe := make([]byte, 0, len(text))
-	for _, r := range string(text) {
+	for len(text) > 0 {
+		// Most of a long text is printable ASCII, which is copied in runs.
+		n := 0
+		for n < len(text) && ' ' <= text[n] && text[n] <= '~' {
+			n++
+		}
+		safe, text = append(safe, text[:n]...), text[n:]
+		if len(text) == 0 {
+			break
+		}
+
+		r, size := utf8.DecodeRune(text)
 		switch {
 		case r == '\n', strconv.IsPrint(r) && r != utf8.RuneError:
-			safe = utf8.AppendRune(safe, r)
+			safe = append(safe, text[:size]...)
 		case r > 0xffff:
 			high, low := utf16.EncodeRune(r)
 			safe = fmt.Appendf(safe, `\u%04x\u%04x`, high, low)
 		default:
 			safe = fmt.Appendf(safe, `\u%04x`, r)
 		}
+		text = text[size:]
 	}
 	return safe
 }

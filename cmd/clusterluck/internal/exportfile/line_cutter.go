@@ -1,6 +1,9 @@
 package exportfile
 
-import "io"
+import (
+	"bytes"
+	"io"
+)
 
 // A lineCutter ends each line of UTF-8 text after limit bytes, and drops its rest. The lines that follow a
 // long one can then be read in bounded memory.
@@ -16,6 +19,17 @@ func (c *lineCutter) Read(p []byte) (kept int, err error) {
 	for kept == 0 && err == nil && len(p) > 0 {
 		var n int
 		n, err = c.source.Read(p)
+
+		// If no line can reach the limit within these bytes, all of them pass.
+		if c.length+n <= c.limit && !c.cutCR && bytes.IndexByte(p[:n], '\r') < 0 {
+			c.length += n
+			if bytes.IndexByte(p[:n], '\n') >= 0 {
+				c.length = n - 1 - bytes.LastIndexByte(p[:n], '\n')
+			}
+			kept = n
+			continue
+		}
+
 		for _, b := range p[:n] {
 			if b, ok := c.pass(b); ok {
 				p[kept] = b

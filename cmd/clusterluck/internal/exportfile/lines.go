@@ -78,6 +78,11 @@ func Decode(text string, v any, strict bool) error {
 	// The other options stay those of package json, which has read the exports of earlier releases.
 	options := jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
 		jsonv2.RejectUnknownMembers(strict))
+
+	// A valid line needs one pass. The diagnosis of any other takes three.
+	if jsonv2.Unmarshal([]byte(text), v, options, json.ReportErrorsWithLegacySemantics(false)) == nil {
+		return nil
+	}
 	d := jsontext.NewDecoder(bytes.NewBufferString(text), options)
 	value, err := d.ReadValue()
 	if err == nil {

@@ -23,9 +23,12 @@ import (
 )
 
 const (
-	// An import has at most this many keys in flight, whose lines have at most importBytes together. The
-	// replicas write them in shared commits.
+	// An import has at most importWindow keys in flight, which the replicas write in shared commits. More would only
+	// delay the store's other writes. A distant store gets that many again for each windowTrip of its round trip, up to
+	// maxWindow. The lines of those keys have at most importBytes together.
 	importWindow = 256
+	windowTrip   = 20 * time.Millisecond
+	maxWindow    = 2048
 	importBytes  = 8 << 20
 
 	// overloadPause is the time after which an import repeats a key that an overloaded store has refused.
@@ -122,9 +125,10 @@ func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.S
 	// A write that is canceled may still take effect, so a failure lets those in flight finish.
 	writes, failed := errgroup.WithContext(ctx)
 	window := semaphore.NewWeighted(importBytes)
+	leastWeight := importBytes / windowFor(roundTrip(ctx, t))
 	progress := newProgress(im.env)
 	err := readExport(source.Reader(failed), func(k exportedKey) error {
-		weight := int64(min(max(k.size, importBytes/importWindow), importBytes))
+		weight := int64(min(max(k.size, leastWeight), importBytes))
 		if err := window.Acquire(failed, weight); err != nil {
 			return err
 		}
@@ -137,6 +141,26 @@ func (im *importer) writeAll(ctx context.Context, t target, source *exportfile.S
 		return nil
 	})
 	return cmp.Or(writes.Wait(), err)
+}
+
+// windowFor returns the number of keys that an import may have in flight.
+func windowFor(roundTrip time.Duration) int {
+	return min(importWindow*(1+int(roundTrip/windowTrip)), maxWindow)
+}
+
+// roundTrip returns the shorter time of two reads, or 0 if they fail or take a second.
+func roundTrip(ctx context.Context, t target) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	shortest := time.Second
+	for range 2 {
+		start := time.Now()
+		if _, _, err := t.Get(ctx, ""); err != nil {
+			return 0
+		}
+		shortest = min(shortest, time.Since(start))
+	}
+	return shortest
 }
 
 // write imports one key. It waits up to requestTimeout for an overloaded store.
