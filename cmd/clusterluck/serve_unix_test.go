@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,6 +69,26 @@ func TestServeShutsDownGracefully(t *testing.T) {
 	}
 	if code := p.wait(); code != 0 {
 		t.Errorf("exits %d: %s", code, p.text())
+	}
+}
+
+func TestServePrintsTheErrorOfAFailedStop(t *testing.T) {
+	cookie := cookieFile(t)
+	first := startServe(t, "--port", "0", "--http", "off", "--cookie-file", cookie, "--id", "a")
+	p := startServe(t, "--port", "0", "--http", "off", "--cookie-file", cookie, "--id", "b", "--meet", first.addr,
+		"--store", "kv", "--data-dir", t.TempDir(), "--leave-on-exit")
+	for _, args := range [][]string{{"wait", "--nodes", "2"}, {"store", "create", "kv", "--copies", "1"}} {
+		if _, stderr, code := command(t, "", append(p.at(cookie), args...)...); code != 0 {
+			t.Fatalf("%v exits %d: %s", args, code, stderr)
+		}
+	}
+
+	// No other member can take the store's keys, so the node cannot leave.
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	if code := p.wait(); code == 0 || !regexp.MustCompile(`clusterluck: the stop has failed: .*add a node first`).MatchString(p.text()) {
+		t.Errorf("exits %d, and does not print why: %s", code, p.text())
 	}
 }
 

@@ -139,10 +139,10 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 	if s.logFormat == "json" { // then every line must be JSON
 		note = func(format string, args ...any) { c.Node.Logger.Info(fmt.Sprintf(format, args...)) }
 	}
-	ctx, stop := context.WithCancel(ctx)
+	running, stop := context.WithCancel(ctx)
 	defer stop()
 	started := false
-	err = service.Run(ctx, service.Config{
+	err = service.Run(running, service.Config{
 		Node: c.Node, Leave: c.Leave, Servers: servers, Reload: onHangup(e, c.Reload, stop),
 		HTTP: "off", Listener: web.listener, Token: web.token, Prefix: "/", Metrics: observe.Handler,
 		ShutdownDelay: -1, StopTimeout: stopTimeout,
@@ -152,7 +152,7 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 				note("node %q listens at %s", node.ID(), node.Addr())
 				web.announce(note, page)
 			})
-			go s.expect(ctx, node, c.Node.Logger)
+			go s.expect(running, node, c.Node.Logger)
 		},
 	})
 	err = errors.Unwrap(err) // without the name of package service
@@ -161,6 +161,9 @@ func serve(ctx context.Context, e *app.Env, s *serveFlags) error {
 		return explain(c.Node, err)
 	case errors.Is(err, transport.ErrClosed):
 		return cli.Errorf(cli.ExitFailed, "the node stopped unexpectedly: see its log for the reason")
+	case err != nil && ctx.Err() != nil:
+		// After a signal, the command itself prints only that it was interrupted.
+		unlessBlocked(func() { note("the stop has failed: %v", err) })
 	}
 	return err
 }
