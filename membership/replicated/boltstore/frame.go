@@ -20,6 +20,10 @@ const frameHeader = 24
 // that is further from the file's sequence belongs to another run or another file.
 const maxFrames = 1 << 24
 
+// hasLogs is a bit of the numbers. If the file's sequence has it, the file lacks writes without its logs. The versions
+// that do not know the bit replay such frames as any others, and then clear it, because their own numbers lack it.
+const hasLogs = 1 << 63
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(data []byte) uint32 { return crc32.Checksum(data, castagnoli) }

@@ -3,11 +3,20 @@
 package boltstore_test
 
 import (
+	"bytes"
 	"flag"
+	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/boltstore"
 )
 
 var cuts = flag.Int("cuts", 40, "number of power cuts in TestPowerCut")
@@ -39,5 +48,35 @@ func TestPowerCut(t *testing.T) {
 		if _, err := os.Stat(dir); err == nil || acknowledged > 0 {
 			written = wantAcknowledged(t, dir, acknowledged)
 		}
+	}
+}
+
+// Each attempt would read the whole file, and fill the volume.
+func TestSalvageWaitsForRoom(t *testing.T) {
+	data, dir := filled(t, 400), t.TempDir()
+	ok(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", len(data)+64<<10)))
+	t.Cleanup(func() { ok(t, syscall.Unmount(dir, 0)) })
+	path := place(t, dir, data)
+	var log strings.Builder
+	s, err := boltstore.OpenContext(t.Context(), dir, slog.New(slog.NewTextHandler(&log, nil)))
+	ok(t, err)
+	defer s.Close()
+	overwrite(t, path, bytes.Index(data, []byte("value019"))/pageSize*pageSize, make([]byte, pageSize)...)
+
+	// scanFor repeats a scan until it succeeds, and reports whether that has happened in time.
+	scanFor := func(d time.Duration) bool {
+		for end := time.Now().Add(d); time.Now().Before(end); runtime.Gosched() {
+			if _, err := deletions(s); err == nil {
+				return true
+			}
+		}
+		return false
+	}
+	if scanFor(time.Second) || strings.Count(log.String(), "copying its readable entries") != 1 {
+		t.Errorf("want one copy, which fails; got the log %.1000s", &log)
+	}
+	ok(t, syscall.Mount("", dir, "", syscall.MS_REMOUNT, "size=64m"))
+	if !scanFor(time.Minute) {
+		t.Error("the file is not repaired although it has room")
 	}
 }

@@ -13,6 +13,8 @@ import (
 // rebuildBatch is the number of bytes that a rebuild copies in one transaction.
 const rebuildBatch = 4 << 20
 
+var errCopyFailed = errors.New("the copy has failed")
+
 // rebuild copies the readable entries of a damaged tree into the draft. It does not change the file, so a kill
 // or a failure loses nothing.
 func (o *opening) rebuild(t *tree, damage error) error {
@@ -34,22 +36,17 @@ func (o *opening) rebuild(t *tree, damage error) error {
 	}
 
 	_ = os.Remove(draft) // otherwise the next attempt does
-	const text = "%v, and the copy of its readable entries has failed: %w; the file is unchanged: make room for %d MB more on its volume"
-	return fmt.Errorf(text, damage, err, len(t.data)/1e6+1)
+	const text = "%v, and the copy of its readable entries has failed: %w; the file is unchanged: make room for %d MB more on its volume%.0w"
+	return fmt.Errorf(text, damage, err, len(t.data)/1e6+1, errCopyFailed)
 }
 
 // checkLastLeaf returns an error if the entry with the greatest key cannot be read.
-func (t *tree) checkLastLeaf() (err error) {
-	p := t.root
-	for depth := 1; p.branch; depth++ {
-		if p, err = t.page(p.child(p.count-1), depth); err != nil {
-			return err
-		}
-	}
-	if p.count > 0 && p.key(p.count-1) == nil {
+func (t *tree) checkLastLeaf() error {
+	p, err := t.descend(func(branch page) int { return branch.count - 1 })
+	if err == nil && p.count > 0 && p.key(p.count-1) == nil {
 		return p.bad()
 	}
-	return nil
+	return err
 }
 
 // copyReadable copies the readable entries of a tree into a new file.

@@ -8,6 +8,12 @@ import (
 	"slices"
 )
 
+// A storage tells the store of lost writes by an entry with lostKey, whose value is the reason.
+const (
+	lostKey    = "lost"
+	lostReason = "its logs " + fileName + ".log0 and .log1 were removed or emptied, and the node had not stopped cleanly"
+)
+
 // replay applies the frames that an earlier run has left. If they cannot be folded, as on a full disk, the newer
 // table serves them.
 func (s *Storage) replay(ctx context.Context) error {
@@ -24,7 +30,9 @@ func (s *Storage) replay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	frames, err := s.log.read(sequence)
+	frames, incomplete, err := s.log.read(sequence)
+	lost := incomplete && sequence&hasLogs != 0
+	s.log.exists = s.log.exists || lost // so that the fold clears the record
 	if err != nil || !s.log.exists {
 		return err
 	}
@@ -43,6 +51,11 @@ func (s *Storage) replay(ctx context.Context) error {
 	t := newTable()
 	for _, f := range frames {
 		t.add(f.entries)
+	}
+	if lost {
+		// The entry reaches the file no later than the commit that clears the record, so a crash cannot hide the loss.
+		s.db.log.Warn("the store has lost its last writes", "error", lostReason)
+		t.add(encodeFrame(0, 0, map[string][]byte{lostKey: []byte(lostReason)}, 0)[frameHeader:])
 	}
 	s.tables.Store(&tables{newer: t})
 	s.foldAll(ctx)
@@ -84,10 +97,8 @@ func (s *Storage) usable(frames []frame, sequence uint64) ([]frame, error) {
 }
 
 // foldAll folds the logs and removes them, unless that fails or ctx ends. They then stay, and lose nothing.
-func (s *Storage) foldAll(ctx context.Context) (ok bool) {
-	err := s.endLogs(newProgress(ctx, s.db.log, "folding the store's log into its file"))
-	if err != nil {
+func (s *Storage) foldAll(ctx context.Context) {
+	if err := s.endLogs(newProgress(ctx, s.db.log, "folding the store's log into its file")); err != nil {
 		s.db.log.Warn("the store's log stays beside its file", "error", err)
 	}
-	return err == nil
 }

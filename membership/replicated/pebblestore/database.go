@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -30,7 +31,12 @@ var errDamaged = errors.New("damaged")
 
 func damaged(err error) bool { return errors.Is(err, errDamaged) || pebble.IsCorruptionError(err) }
 
-func badSector(err error) bool { return errors.Is(err, syscall.EIO) }
+// errorCRC is the error by which Windows reports a bad sector.
+const errorCRC = syscall.Errno(23)
+
+func badSector(err error) bool {
+	return errors.Is(err, syscall.EIO) || runtime.GOOS == "windows" && errors.Is(err, errorCRC)
+}
 
 // A mode says how a database is opened.
 type mode int

@@ -1,0 +1,44 @@
+package boltstore_test
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/membership/replicated/boltstore"
+)
+
+// Each small entry shares its leaf with large values, which its commit copies.
+func TestFoldLimitsThePagesOfACommit(t *testing.T) {
+	const keys, valueSize = 200, 10_000
+	for name, value := range map[string][]byte{"tombstones": {1}, "deletions": nil} {
+		dir := t.TempDir()
+		s := open(t, dir)
+		large, small := make(entries), make(entries)
+		for i := range keys {
+			large[fmt.Sprint("key", i)] = make([]byte, valueSize)
+			if i%3 == 0 {
+				small[fmt.Sprint("key", i)] = value
+			}
+		}
+		ok(t, s.Write(large))
+		s.ShrinkLogs()
+		s.UseLargeParts()
+
+		before := s.UsedBytes()
+		ok(t, s.Write(small))
+		ok(t, s.Close())
+		if growth := open(t, dir).UsedBytes() - before; growth > keys*valueSize/5 {
+			t.Errorf("%s have enlarged a file of %d bytes by %d", name, before, growth)
+		}
+	}
+}
+
+func TestBadSector(t *testing.T) {
+	const errorCRC = syscall.Errno(23) // elsewhere it means that too many files are open
+	err := &os.PathError{Op: "read", Err: errorCRC}
+	if !boltstore.BadSector(err, "windows") || boltstore.BadSector(err, "linux") || !boltstore.BadSector(syscall.EIO, "linux") {
+		t.Error("want ERROR_CRC to be a bad sector only on Windows, and EIO everywhere")
+	}
+}
