@@ -17,6 +17,7 @@ import (
 
 const (
 	anyClock        bug = "let any replica's clock decide an expiry"
+	otherClocks     bug = "let the clock of another member break a tie"
 	noDeletion      bug = "omit an expired value without deleting it"
 	listByQuorum    bug = "omit a key from a listing once it has expired on a quorum"
 	blindLapse      bug = "delete a value that has got a later deadline"
@@ -50,7 +51,7 @@ func TestExpiryWalks(t *testing.T) {
 func TestExpiryBugsAreFound(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs in one goroutine")
 	for b, first := range map[bug]uint64{
-		anyClock: 9, noDeletion: 1, listByQuorum: 448, blindLapse: 2572973, lateRaise: 8, raiseExpired: 53, noConfirmation: 122,
+		anyClock: 9, otherClocks: 374, noDeletion: 1, listByQuorum: 448, blindLapse: 2572973, lateRaise: 8, raiseExpired: 53, noConfirmation: 122,
 		commonByQuorum: 9554843, commonAfterMove: 20826065,
 	} {
 		t.Run(string(b), func(t *testing.T) {
@@ -279,6 +280,9 @@ func (q *timedRequest) expire(v *view, r record.Record, replies timedReplies, ag
 	for _, reply := range replies {
 		if q.bug == anyClock || q.quorumOf(v, replies, func(other timedReply) bool { return other.now >= reply.now }) {
 			now = max(now, reply.now)
+		}
+		if _, replied := replies[replica{q.p.self, q.p.d.id}]; q.bug == otherClocks && !replied {
+			now = max(now, min(reply.now, q.clock(q.p))) // one of two clocks is right, so the deadline has passed
 		}
 	}
 	expired := r.Expired(now)

@@ -146,6 +146,25 @@ func (r Record) Restamp(from, to uint64) {
 	}
 }
 
+// StampChanges gives the stamp view to the cells of r that are new since before, or have another value.
+func (r Record) StampChanges(before Record, view uint64) {
+	for i, c := range r {
+		j, found := before.find(c.Actor)
+		if !found || before[j].Count != c.Count || before[j].Value != nil && c.Value == nil {
+			r[i].Stamp = max(c.Stamp, view)
+		}
+	}
+}
+
+// TakeStamps gives each cell of r the stamp that it has in merged, which must include r.
+func (r Record) TakeStamps(merged Record) {
+	for i, c := range r {
+		if j, found := merged.find(c.Actor); found {
+			r[i].Stamp = merged[j].Stamp
+		}
+	}
+}
+
 // Reclaim drops the tombstones whose stamps are below horizon.
 func (r *Record) Reclaim(horizon uint64) {
 	*r = slices.DeleteFunc(*r, func(c Cell) bool { return c.Value == nil && c.Stamp < horizon })

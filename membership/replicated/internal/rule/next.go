@@ -7,6 +7,7 @@ type Replica struct {
 	Serves   bool // it has answered the poll, and its disk counts toward quorums
 	Passed   bool // it has reported the end of the view's pass, in this poll or an earlier one
 	Failing  bool // writes to its storage fail
+	Full     bool // those are only the writes that add data
 	Unsynced bool // it reports a change that other replicas may lack, or that has left a tombstone
 	Newcomer bool // the placement Old has no disk of its node
 	Targeted bool // the target has its node
@@ -18,10 +19,13 @@ func (r Replica) Filled() bool { return r.Serves && r.Passed }
 // Copying reports whether r has yet to finish the pass, and is able to.
 func (r Replica) Copying() bool { return r.Serves && !r.Passed && !r.Failing }
 
+// refusesViews reports whether r might fail to store another view, and would then stop serving reads.
+func (r Replica) refusesViews() bool { return r.Failing && !r.Full }
+
 // A View holds the leader's facts about the current view.
 type View struct {
-	Number, Synced, Horizon uint64
-	Replicas                []Replica
+	Number, Synced, Horizon, LastTight uint64
+	Replicas                           []Replica
 
 	Steady        bool // Old equals New
 	TargetChanged bool // the target differs from New
@@ -32,14 +36,14 @@ type View struct {
 
 // A Verdict describes the next view, whose placement New is the target.
 type Verdict struct {
-	Due             bool // the leader proposes it now
-	AdvanceOld      bool // its Old is the current New
-	Synced, Horizon uint64
+	Due                        bool // the leader proposes it now
+	AdvanceOld                 bool // its Old is the current New
+	Synced, Horizon, LastTight uint64
 }
 
 // Next returns the verdict on the view after v (rule 4).
 func Next(v View) Verdict {
-	next := Verdict{Synced: v.Synced, Horizon: v.Horizon}
+	next := Verdict{Synced: v.Synced, Horizon: v.Horizon, LastTight: v.LastTight}
 	switch {
 	case !v.Steady && v.handedOff():
 		// Only now does New have every acknowledged write.
@@ -54,8 +58,20 @@ func Next(v View) Verdict {
 		next.Due = true // a handoff begins
 
 	case v.Expired && v.needsSync():
-		// Horizon trails Synced by one complete view, and never falls.
-		next.Due, next.Synced, next.Horizon = true, v.Number, max(v.Horizon, v.Synced)
+		next.Due, next.Synced = true, v.Number
+
+		// Horizon trails Synced by one complete view, and never falls. The stamps of a tight view must first reach
+		// all replicas, and a handoff or a repair in between may have dropped them (rule 23).
+		if v.LastTight < v.Synced || AllCopiesInView(v.Number, v.Synced) {
+			next.Horizon = max(v.Horizon, v.Synced)
+		}
+		if slices.ContainsFunc(v.Replicas, func(r Replica) bool { return r.Full }) {
+			next.LastTight = v.Number + 1
+		}
+
+	case v.LastTight != v.Number && v.needsRoom():
+		// Only reclamation may be able to make that room.
+		next.Due, next.LastTight = true, v.Number+1
 	}
 	return next
 }
@@ -72,11 +88,18 @@ func (v View) stuck() bool {
 	return slices.ContainsFunc(v.Replicas, func(r Replica) bool { return !r.Filled() && !(r.Copying() && r.Targeted) })
 }
 
-// needsSync reports whether a steady view is complete, and another one has work to do. A replica whose
-// writes fail could not store that view, and would then stop serving reads.
+// needsSync reports whether a steady view is complete, and another one has work to do.
 func (v View) needsSync() bool {
-	if slices.ContainsFunc(v.Replicas, func(r Replica) bool { return !r.Passed || r.Failing }) {
+	if slices.ContainsFunc(v.Replicas, func(r Replica) bool { return !r.Passed || r.refusesViews() }) {
 		return false
 	}
 	return slices.ContainsFunc(v.Replicas, func(r Replica) bool { return r.Unsynced })
+}
+
+// needsRoom reports whether a full replica has yet to finish the pass of a steady view, and a tight one could be completed.
+func (v View) needsRoom() bool {
+	if slices.ContainsFunc(v.Replicas, func(r Replica) bool { return !r.Serves || r.refusesViews() }) {
+		return false
+	}
+	return slices.ContainsFunc(v.Replicas, func(r Replica) bool { return r.Full && !r.Passed })
 }
