@@ -251,6 +251,35 @@ func TestSoleSeedWithoutStateIsReadyOnlyInItsCluster(t *testing.T) {
 	}
 }
 
+// A new container has a new host name. No member knows a node that has only ever been its own seed.
+func TestOnlyAMemberBindsItsDirectory(t *testing.T) {
+	for name, next := range map[string]membership.Config{"ID": {ID: "new", Ring: "old"}, "ring": {ID: "old", Ring: "new"}} {
+		for _, hadPeer := range []bool{false, true} {
+			next.Dir, next.Join = t.TempDir(), []string{"a:7022"}
+			onSite(t, func(s *site) {
+				a := s.start("a", membership.Config{ID: "old", Ring: "old", Dir: next.Dir, Join: next.Join})
+				if hadPeer {
+					s.start("b", membership.Config{ID: "b", Ring: "old", Join: next.Join})
+				}
+				elapse(time.Minute)
+				a.Close()
+
+				next.Addr, next.Cookie, next.Network = "a:7022", cookie, siteHost{s.network.Host("a"), s}
+				a, err := membership.Start(s.Context(), next)
+				if (err != nil) != hadPeer {
+					t.Fatalf("another %s, with a peer %t: got the error %v", name, hadPeer, err)
+				}
+				if err == nil {
+					defer a.Close()
+					if !converges(a, time.Minute) || a.ID() != next.ID || a.State().Ring != next.Ring {
+						t.Errorf("another %s: the node is not ready, or has the state %+v", name, a.State())
+					}
+				}
+			})
+		}
+	}
+}
+
 func TestSeedWithoutJoinIsRedialedQuickly(t *testing.T) {
 	onSite(t, func(s *site) {
 		a := s.start("a", membership.Config{ID: "a"})
