@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/hashring/compat"
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
@@ -113,6 +115,9 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: %s",
 				t.Name, o.Scheme, escape.Terminal(t.Unlike))
 		}
+		if i := slices.IndexFunc(t.Nodes, hasHostName); i >= 0 && o.Scheme == compat.Nginx {
+			e.note("%s: assuming that each name, such as %s, resolves to one address; nginx takes turns among several", t.Name, escape.Terminal(t.Nodes[i].ID))
+		}
 		if t.UnknownHash != "" && !strings.Contains(scheme, "hash=") { // an option on the command line replaces it
 			return plan.Placement{}, cli.Usagef("%s: scheme %v does not reproduce this configuration: the pool has hash %s, not fnv1a_64 or md5",
 				t.Name, o.Scheme, escape.Terminal(t.UnknownHash))
@@ -183,4 +188,11 @@ func writeSample(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	}
 	t.line("Keys that change owner: %s of %s. This is a sample; other keys give other shares.", report.Group(k.Moved), report.Group(k.Distinct))
 	return t.err
+}
+
+// hasHostName reports whether the ID of a server of nginx is neither an IP address nor the path of a socket.
+func hasHostName(n hashring.Node) bool {
+	_, withPort := netip.ParseAddrPort(n.ID)
+	_, withoutPort := netip.ParseAddr(strings.Trim(n.ID, "[]"))
+	return withPort != nil && withoutPort != nil && !strings.HasPrefix(n.ID, "unix:")
 }

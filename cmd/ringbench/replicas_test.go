@@ -183,3 +183,25 @@ func TestPlanKeepsTheZonesThatItsTargetCannotList(t *testing.T) {
 		t.Errorf("no warning names the node without a zone:\n%s", stderr)
 	}
 }
+
+func TestPlanWarnsWhereItsFiguresMayMislead(t *testing.T) {
+	t.Chdir(t.TempDir())
+	upstream := func(servers string) string {
+		return "upstream u {\n hash $uri consistent;\n server 10.0.0.1:80;\n" + servers + "\n}\n"
+	}
+	const nginx = " --from-scheme nginx --to-scheme nginx --keys seq:n=9"
+	for _, tt := range []struct{ text, flags, want string }{
+		{"a 1 east\nb 1 East\nc 1 west\n", " --rf 2", `warning: zones that differ only in case`},
+		{"a 1 east-1\nb 1 east-2\nc 1 west\n", " --rf 2", ""},
+		{upstream("server 10.0.0.2:80 down;"), nginx, "warning: nginx keeps the points"},
+		{upstream("server cache.example:80 resolve;"), nginx, "warning: server cache.example:80"},
+		{upstream("server cache.example:80;"), nginx, "resolves to one address"},
+		{upstream("server [::1]:80; server 10.0.0.3; server unix:/run/a;"), nginx, ""},
+	} {
+		writeFiles(t, map[string]string{"nodes": tt.text})
+		_, stderr := expect(t, 0, "plan --from nodes --to nodes"+tt.flags)
+		if !strings.Contains(stderr, tt.want) || tt.want == "" && (strings.Contains(stderr, "warning") || strings.Contains(stderr, "resolves")) {
+			t.Errorf("%q: got %q, want %q", tt.text, stderr, tt.want)
+		}
+	}
+}

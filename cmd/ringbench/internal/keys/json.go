@@ -102,10 +102,12 @@ func (r *reading) jsonRecords(key, count string, convert func(string) string) pa
 		}
 	}
 
-	if sample := r.lines.sample(); count == "" && len(sample) > 0 {
+	// Each line of an access log, which is the only input with convert, is one request.
+	if sample := r.lines.sample(); count == "" && convert == nil && len(sample) > 0 {
 		first, _ := parseObject([]byte(sample[0]))
 		for name, value := range gjson.Parse(string(first)).ForEach {
-			if name.Str != key {
+			numbersRequests := name.Str == "RequestCount" && first.has(".RequestPath") // Traefik's log, read with --format
+			if name.Str != key && !numbersRequests {
 				r.warnOfUnusedCount(name.Str, value.String(), "."+name.Str)
 			}
 		}

@@ -178,7 +178,13 @@ func (p *parser) nginxServer(d directive, indexes map[string]int) (err error) {
 			}
 		} else if strings.HasPrefix(parameter, "service=") {
 			p.warn("server %s on line %d stands for the servers of its SRV records but is read as one node; list those servers instead", n.ID, d.line)
+		} else if parameter == "resolve" {
+			p.warn("server %s on line %d is read as one node, but nginx resolves it, and takes turns among its addresses; list those instead", n.ID, d.line)
 		} else if parameter == "down" || parameter == "backup" || parameter == "drain" {
+			if parameter != "backup" {
+				p.warn("nginx keeps the points of a server that is marked %s, as on line %d, so it can place keys differently than these figures; "+
+					"for exact ones, remove such servers from its configuration", parameter, d.line)
+			}
 			p.top.Skipped++
 			p.note("skipped server %s on line %d, which is marked %s", n.ID, d.line, parameter)
 			return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/zones"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
@@ -50,6 +51,19 @@ func (p *parser) checkID(line int, id string, startsLine bool) error {
 		p.warn(format, line, "another kind of resource than the first node", textfile.Excerpt(id))
 	}
 	return nil
+}
+
+// checkZones warns of zones that are probably misspellings of each other.
+func (p *parser) checkZones() {
+	var names []string
+	for _, n := range p.top.Nodes {
+		if n.Zone != "" {
+			names = append(names, n.Zone)
+		}
+	}
+	if alike := zones.Lookalikes(names); len(alike) > 0 {
+		p.warn("zones that differ only in case, white space or punctuation count as separate ones, so two replicas may share a real one: %q", alike)
+	}
 }
 
 // groupColumns are the normalized names of columns that kubectl prints only for objects
