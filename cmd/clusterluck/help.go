@@ -19,8 +19,9 @@ const helpWidth = 100
 const settingsHelp = `Settings:
   Each flag can also be set in the environment, as CLUSTERLUCK_<FLAG> with "_" for "-", or in a
   JSON config file: {"hostname": "10.0.0.7:7023", "serve": {"weight": 5}}. In order of precedence:
-  the command line, the environment, the command's section of the file, the top level of the file,
-  and the context. clusterluck config show --origin shows the source of each value.
+  the command line, the environment, the command's section of the file, that of its parent (such as
+  entity or store), the top level of the file, and the context.
+  clusterluck config show --origin shows the source of each value.
 `
 
 // builtinExamples has the examples of the commands that cobra adds, by command name.

@@ -235,3 +235,25 @@ func TestUnknownVariableIsReportedOnce(t *testing.T) {
 		t.Errorf("exits %d and prints %q, want %q", code, &stderr, want)
 	}
 }
+
+func TestSectionAppliesToItsSubcommands(t *testing.T) {
+	h := home{t, testenv.NewHome(t), nil}
+	config := saveFile(t, `{"hostname": "127.0.0.1:1", "entity": {"hostname": "127.0.0.1:2", "limit": 5}, "kinds": {"hostname": "127.0.0.1:3"}}`)
+	simulate(t, func(t *testing.T) {
+		h.t = t
+		for line, port := range map[string]string{"status": "1", "entity keys cart": "2", "entity kinds": "3"} {
+			out := h.says(cli.ExitUnreachable, "127.0.0.1:"+port, append(strings.Fields(line), "--config", config, "--insecure")...)
+			if strings.Contains(out, "not a flag") {
+				t.Errorf("%s warns of a flag that a subcommand has: %s", line, out)
+			}
+		}
+	})
+}
+
+func TestWarningsAboutTheConfigFileFollowTheLogFormat(t *testing.T) {
+	h := home{t, testenv.NewHome(t), nil}
+	out := h.says(cli.ExitUsage, "wieght", "serve", "--log-format", "json", "--color", "pink", "--config", saveFile(t, `{"wieght": 5}`))
+	if first, _, _ := strings.Cut(out, "\n"); !json.Valid([]byte(first)) {
+		t.Errorf("the warning is no JSON: %s", first)
+	}
+}

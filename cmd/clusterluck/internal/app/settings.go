@@ -43,7 +43,7 @@ func (e *Env) Accept(cmd *cobra.Command) error {
 		return err
 	}
 	for _, warning := range file.Unknown(cmd.Root()) {
-		e.Note("%s: %s", file.Path, warning)
+		e.warnAtStart(cmd, file.Path+": "+warning)
 	}
 	for _, warning := range settings.UnknownVariables(e.Environ, cmd.Root()) {
 		e.warnAtStart(cmd, warning)
@@ -87,9 +87,13 @@ func Fill(f *settings.Finder, flags *pflag.FlagSet) error {
 // FinderOf returns the Finder that fills in the flags of cmd from the environment and the
 // config file.
 func (e *Env) FinderOf(cmd *cobra.Command, file *settings.Config) settings.Finder {
+	var sections []string
+	for c := cmd; c.HasParent(); c = c.Parent() {
+		sections = append(sections, c.Name())
+	}
 	return settings.Finder{
-		Getenv: e.Getenv, Config: file, Context: cmp.Or(e.ContextName, e.Getenv(settings.EnvName("context"))), Section: cmd.Name(),
-		Here: cmd.Name() == "serve",
+		Getenv: e.Getenv, Config: file, Context: cmp.Or(e.ContextName, e.Getenv(settings.EnvName("context"))),
+		Sections: sections, Here: cmd.Name() == "serve",
 	}
 }
 

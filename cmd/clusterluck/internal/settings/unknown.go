@@ -12,15 +12,17 @@ import (
 
 // Unknown returns a warning, in sorted order, for each key of the file that has no effect. These are usually typos.
 // A key at the top level must be a command's section or a flag of any command, one in a section must be a flag of
-// that command, and one in a context must be a flag of any.
+// that command or of a subcommand, and one in a context must be a flag of any.
 func (c *Config) Unknown(root *cobra.Command) (warnings []string) {
-	byName := make(map[string][]*cobra.Command) // a section serves all commands of its name
+	byName := make(map[string][]*cobra.Command) // a section serves all commands of its name, and their subcommands
 	var all []*cobra.Command
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		all = append(all, cmd)
+		for c := cmd; c.HasParent(); c = c.Parent() {
+			byName[c.Name()] = append(byName[c.Name()], cmd)
+		}
 		for _, sub := range cmd.Commands() {
-			byName[sub.Name()] = append(byName[sub.Name()], sub)
 			visit(sub)
 		}
 	}
