@@ -164,6 +164,19 @@ func TestIgnoredZoneAndWeightAreLogged(t *testing.T) {
 	}
 }
 
+func TestZonesThatLookAlikeAreLoggedOnce(t *testing.T) {
+	onSite(t, func(s *site) {
+		var log record
+		s.start("a", membership.Config{ID: "a", Zone: "east", Logger: log.logger()})
+		for i, zone := range []string{"west", "East", "north"} {
+			id := string(rune('b' + i))
+			s.start(id, membership.Config{ID: id, Zone: zone, Join: []string{"a:7022"}})
+			elapse(10 * time.Second)
+			log.wantLogged(t, "zones differ only in case", min(i, 1))
+		}
+	})
+}
+
 func TestEndOfContextIsLogged(t *testing.T) {
 	onSite(t, func(s *site) {
 		var log record

@@ -1,13 +1,18 @@
 package main
 
 import (
+	"context"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // restartStore starts a node's store again, on the given data.
@@ -101,5 +106,64 @@ func TestCheckFollowsARepair(t *testing.T) {
 		restartStore(t, nodes[1], b, b.snapshot(), false)
 		elapse(3 * time.Second)
 		script(t, nodes[0], cli.ExitOK, "check", "has found damage on b in the last hour", "the repair has ended, and nothing was lost")
+	})
+}
+
+func TestStoreWhoseNodesAreAllDownIsUnavailable(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c")
+		web := joinWithoutStore(t, "web", nodes[0])
+		joinWithoutStore(t, "worker", web)
+		for _, n := range nodes {
+			kill(t, n, web)
+		}
+
+		const advice = "store kv is unavailable: none of its nodes answers, and they hold its only data: start a, b and c on their data"
+		script(t, web, cli.ExitOK, "status", advice, "kv unavailable - - - 0 a, b, c", "replicas unspecified")
+		script(t, web, cli.ExitDegraded, "check", advice)
+		script(t, web, cli.ExitOK, "plan remove b", "may hold its only data")
+		if stdout, _, _ := command(t, "plan remove worker", to(web)...); strings.Contains(stdout, "Warning") {
+			t.Errorf("the member has no data, but got:\n%s", stdout)
+		}
+		if stdout, _, _ := command(t, "status -o ndjson", to(web)...); strings.Contains(stdout, `"keys"`) || !strings.Contains(stdout, `"size_unknown":true`) {
+			t.Errorf("the size is unknown, but got %s", stdout)
+		}
+	})
+}
+
+func TestOwnersRouteWaitsForNoMemberThatHangs(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, _ := storeRing(t, 3, "a", "b", "c", "d")
+		web := joinWithoutStore(t, "web", nodes[0])
+
+		// The member accepts requests for its statistics, and never answers.
+		endpoint, _ := nodes[1].Kernel().Lookup(membership.EndpointName)
+		nodes[1].Kernel().Unregister(membership.EndpointName, endpoint, nil)
+		hung := testenv.Must(genserver.Start(nodes[1].Kernel(), membership.EndpointName, func(_ context.Context, s *genserver.Server) error {
+			s.HandleAny(func(context.Context, genserver.From, string, genserver.Payload) (any, error) {
+				return nil, genserver.Later
+			})
+			return nil
+		}))
+		defer hung.Kill()
+
+		for _, n := range []*membership.Cluster{nodes[0], web} {
+			handler := testenv.Must(clusterhttp.New(n, clusterhttp.Config{GuardedByCaller: true}))
+			began, w := time.Now(), httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequest("GET", "http://localhost/api/v1/owners?key=k", nil))
+			if took := time.Since(began); took > 100*time.Millisecond || !strings.Contains(w.Body.String(), `"stores":{"kv"`) {
+				t.Errorf("%s: got %s after %v", n.ID(), w.Body, took)
+			}
+		}
+	})
+}
+
+func TestCheckWarnsOfZonesThatLookAlike(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		a := formRing(t, "a", "b")[0]
+		script(t, a, cli.ExitOK, "update a --zone east\nupdate b --zone 'East '\ncheck", "some zones look alike", `the zones "East " and "east" differ only in case`)
+		if _, stderr, _ := command(t, "plan remove b b", to(a)...); strings.Contains(stderr, "invalid configuration") {
+			t.Errorf("got %q, want only the fault", stderr)
+		}
 	})
 }

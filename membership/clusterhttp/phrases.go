@@ -99,13 +99,25 @@ func operands(args ...string) string {
 	return strings.Join(words, " ")
 }
 
-// quote returns arg as one word for a POSIX shell.
+// quote returns arg as one printable word for a POSIX shell. Escaping or shortening the result would break it.
 func quote(arg string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-	if strings.Trim(arg, plain) == "" {
+	switch {
+	case arg != "" && strings.Trim(arg, plain) == "":
 		return arg
+	case escape(arg) == arg: // it is printable
+		return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 	}
-	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+
+	var word strings.Builder
+	for _, c := range []byte(arg) {
+		if strings.IndexByte(plain, c) >= 0 {
+			word.WriteByte(c)
+		} else {
+			fmt.Fprintf(&word, `\%03o`, c)
+		}
+	}
+	return "$'" + word.String() + "'"
 }
 
 // commandTo returns the name of the command, with the flags that select a node.
@@ -119,5 +131,5 @@ func commandTo(node membership.State) string {
 
 // commandFor returns the command of a next step for the first of some members.
 func commandFor(verb string, nodes []string) string {
-	return "clusterluck " + verb + " " + safeLine(operands(nodes[0])) + when(len(nodes) > 1, ", and the same for the others")
+	return "clusterluck " + verb + " " + operands(nodes[0]) + when(len(nodes) > 1, ", and the same for the others")
 }

@@ -75,7 +75,7 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !canList {
-		advice := "no host is running that could list the rows: run " + entityCommand("queue", safeLine(kind))
+		advice := "no host is running that could list the rows: run " + entityCommand("queue", kind)
 		reply(w, queue{Kind: kind, Time: time.Now(), Rows: []queueRow{}, Error: advice})
 		return
 	}

@@ -23,9 +23,12 @@ func poolRow(p pool) markup {
 }
 
 func storeRow(s StoreStats) markup {
+	size := markup("unknown")
+	if !s.SizeUnknown {
+		size = compose("about %v keys, %v bytes", s.Keys, s.Bytes)
+	}
 	return compose("<tr>%v%v%v%v%v</tr>",
-		cell(safeLine(s.Name)), cell(s.State), numberCell(s.Copies),
-		cell(compose("about %v keys, %v bytes", s.Keys, s.Bytes)),
+		cell(safeLine(s.Name)), cell(s.State), numberCell(markupIf(s.Copies > 0, escaped(s.Copies))), cell(size),
 		cell(cmp.Or(safeList(s.Nodes), "none")))
 }
 
@@ -46,6 +49,12 @@ func memberRow(m member) markup {
 	return compose(`<tr class="%v">%v%v%v%v%v%v%v</tr>`, m.Status,
 		cell(safeLine(m.ID)), cell(words(m.Status)), numberCell(percent(m.Share)), numberCell(m.Weight),
 		cell(safeLine(m.Addr)), cell(safeLine(m.Zone)), cell(safeList(m.Pools)))
+}
+
+// leaverRow is like memberRow for a node that is out of its ring, and so lists only itself.
+func leaverRow(m member) markup {
+	m.Status = "removed"
+	return memberRow(m)
 }
 
 func entityRow(e membership.EntityStats) markup {

@@ -99,8 +99,8 @@ func safeAdvice(text string) string {
 	return escape(text)
 }
 
-// escape replaces backslashes, invalid UTF-8 and unprintable characters, such as terminal
-// controls and bidirectional overrides, with escape sequences.
+// escape replaces invalid UTF-8 and unprintable characters, such as terminal
+// controls and bidirectional overrides, with escape sequences. It keeps backslashes, as the page's tables do.
 func escape(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
@@ -108,7 +108,7 @@ func escape(text string) string {
 		switch {
 		case n == 1 && (r == utf8.RuneError || !unicode.IsPrint(r)):
 			fmt.Fprintf(&b, `\x%02x`, text[0])
-		case r == '\\' || !unicode.IsPrint(r):
+		case !unicode.IsPrint(r):
 			b.WriteString(strings.Trim(fmt.Sprintf("%+q", r), "'"))
 		default:
 			b.WriteRune(r)

@@ -27,7 +27,7 @@ func TestHeadlineOfARingThatHasNotConverged(t *testing.T) {
 			{ID: "b", Status: membership.StatusAlive},
 			{ID: "c", Status: tt.third},
 		}}
-		if got, trouble := v.summary(false); got != tt.want || !trouble {
+		if got, trouble := v.summary(); got != tt.want || !trouble {
 			t.Errorf("got %q with trouble = %v, want %q with true", got, trouble, tt.want)
 		}
 	}

@@ -1,7 +1,7 @@
 package clusterhttp
 
 import (
-	"maps"
+	"encoding/json"
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -9,12 +9,12 @@ import (
 
 // StoreStats describes a store of package replicated, by the reports of all members that have answered.
 type StoreStats struct {
-	// Name is the name of the store.
+	// Name is the name of the store. That of an unavailable store is abbreviated if it has more than 8 bytes.
 	Name string `json:"name"`
-	// State is the first of these that applies: "handed off" on a node that has left, "not found", "duplicated",
-	// "no quorum", "degraded" if some replicas do not serve, "settling" during a handoff or after a start, and "healthy".
+	// State is the first of these that applies: "unavailable" if none of its nodes answers, "handed off" on a node that
+	// has left, "not found", "duplicated", "no quorum", "degraded" if some replicas do not serve, "settling" during a handoff or after a start, and "healthy".
 	State string `json:"state"`
-	// Copies is the number of replicas of each key, or 0 if the store was not found.
+	// Copies is the number of replicas of each key, or 0 if the store is unavailable or was not found.
 	Copies int `json:"copies"`
 	// Nodes lists the nodes that hold the data, sorted.
 	Nodes []string `json:"nodes"`
@@ -26,8 +26,24 @@ type StoreStats struct {
 	Keys uint64 `json:"keys"`
 	// Bytes estimates the size of one copy of those keys and their values.
 	Bytes uint64 `json:"bytes"`
+	// SizeUnknown reports that the nodes' counts allow no estimate, as during most faults and handoffs. Keys and Bytes
+	// are then 0, and are left out of the JSON.
+	SizeUnknown bool `json:"size_unknown,omitempty"`
 	// MostSiblings is the highest number of values that one of those keys has.
 	MostSiblings int `json:"most_siblings"`
+}
+
+// MarshalJSON implements [json.Marshaler]. It omits a size that is unknown, which a script would take for lost data.
+func (s StoreStats) MarshalJSON() ([]byte, error) {
+	type fields StoreStats // without this method
+	if !s.SizeUnknown {
+		return json.Marshal(fields(s))
+	}
+	return json.Marshal(struct {
+		fields
+		Keys  uint64 `json:"keys,omitempty"`
+		Bytes uint64 `json:"bytes,omitempty"`
+	}{fields: fields(s)})
 }
 
 // Stores returns the replicated stores that the live page would list for a result of
@@ -45,38 +61,47 @@ func Stores(members []membership.Member, census []membership.MemberEntities) []S
 }
 
 func listStores(reports map[string][]storeMember, ring []membership.Member) (all []StoreStats) {
-	for _, name := range slices.Sorted(maps.Keys(reports)) {
-		s := combineReports(name, reports[name])
+	for _, s := range storeReports(reports, ring) {
 		stats := StoreStats{
-			Name: name, State: s.state(ring), Copies: s.newest.Copies, Nodes: append([]string{}, s.newest.Nodes...),
+			Name: s.name, State: s.state(ring), Copies: s.newest.Copies, Nodes: append([]string{}, slices.Concat(s.newest.Nodes, s.away)...),
 			NextCopies: s.newest.NextCopies, NextNodes: s.newest.NextNodes,
 		}
-		stats.addSizes(reports[name], s.missing)
+		stats.addSizes(reports[s.name], s.newest.View)
 		all = append(all, stats)
 	}
 	return all
 }
 
-// addSizes estimates the store's size from the replicas that have all their keys, as if the others had as much.
-func (s *StoreStats) addSizes(reports []storeMember, missing []string) {
-	full := slices.DeleteFunc(slices.Clone(reports), func(r storeMember) bool {
-		erased := slices.Contains(missing, r.node) && r.Keys == 0 // format 2 does not report Partial
-		return !slices.Contains(s.Nodes, r.node) || r.ID == "" || r.Partial || erased || r.Stale || r.StorageFault != ""
-	})
-	for _, r := range full {
-		s.Keys += r.Keys
-		s.Bytes += r.Bytes
+// addSizes estimates the store's size from the nodes that have settled in the given view, and so have exactly their keys.
+//
+// The share of a node depends on the weights and the zones, so one node says nothing about another. An estimate
+// therefore needs all of them, unless each has every key.
+func (s *StoreStats) addSizes(reports []storeMember, view uint64) {
+	var keys, bytes uint64
+	counted := 0
+	for _, r := range reports {
+		if !slices.Contains(s.Nodes, r.node) {
+			continue
+		}
 		s.MostSiblings = max(s.MostSiblings, r.MostSiblings)
+		if r.View == view && !r.Settling && !r.Partial && !r.Stale && r.DamagedShare == 0 {
+			keys, bytes = keys+r.Keys, bytes+r.Bytes
+			counted++
+		}
 	}
-	if divisor := uint64(len(full) * s.Copies); divisor > 0 {
-		s.Keys = s.Keys * uint64(len(s.Nodes)) / divisor
-		s.Bytes = s.Bytes * uint64(len(s.Nodes)) / divisor
+
+	s.SizeUnknown = counted == 0 || counted < len(s.Nodes) && s.Copies < len(s.Nodes)
+	if !s.SizeUnknown {
+		copies := uint64(max(min(counted, s.Copies), 1))
+		s.Keys, s.Bytes = keys/copies, bytes/copies
 	}
 }
 
 // state returns the value of StoreStats.State.
 func (s storeReport) state(ring []membership.Member) string {
 	switch {
+	case len(s.away) > 0:
+		return "unavailable"
 	case s.handedOff(ring):
 		return "handed off"
 	case s.absent():

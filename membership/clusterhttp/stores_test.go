@@ -19,10 +19,45 @@ func storeCensus(change func(node string, s *membership.ReplicatedStats)) (censu
 	return census
 }
 
-func TestStoresCountsEachKeyOnceWhileAMemberIsDown(t *testing.T) {
-	got := clusterhttp.Stores(nil, storeCensus(func(_ string, s *membership.ReplicatedStats) { s.Missing = []string{"d"} }))
-	if len(got) != 1 || got[0].Keys != 100 || got[0].Bytes != 1000 || got[0].State != "degraded" {
-		t.Errorf("got %+v", got)
+func TestSizeOfAStoreIsRightOrUnknown(t *testing.T) {
+	type stats = membership.ReplicatedStats
+	three := []string{"a", "b", "c"}
+	for name, tt := range map[string]struct {
+		change func(node string, s *stats)
+		keys   uint64 // 0 if it is unknown
+	}{
+		"all have answered":               {func(_ string, s *stats) { s.Nodes, s.Copies = three, 1 }, 225},
+		"one of an unknown share is down": {func(_ string, s *stats) { s.Missing = []string{"d"} }, 0},
+		"one with every key is down":      {func(_ string, s *stats) { s.Copies = 4 }, 75},
+		"a handoff":                       {func(_ string, s *stats) { s.Nodes, s.Settling = three, true }, 0},
+		"none has counted":                {func(_ string, s *stats) { s.Nodes, s.Partial = three, true }, 0},
+		"two are empty": {func(node string, s *stats) {
+			if s.Nodes = three; node != "a" {
+				s.Partial, s.Keys = true, 3
+			}
+		}, 75},
+		"one has an older view": {func(node string, s *stats) {
+			if s.Nodes, s.Copies = three, 1; node == "a" {
+				s.View--
+			}
+		}, 0},
+	} {
+		got := clusterhttp.Stores(nil, storeCensus(tt.change))[0]
+		if got.Keys != tt.keys || got.Bytes != 10*tt.keys || got.SizeUnknown != (tt.keys == 0) {
+			t.Errorf("%s: got %+v, want %d keys", name, got, tt.keys)
+		}
+	}
+}
+
+// The members' reports lag behind the failure detector.
+func TestStoreIsDegradedAsSoonAsANodeIsDown(t *testing.T) {
+	ring := []membership.Member{{ID: "d", Status: membership.StatusDown}}
+	census := storeCensus(func(_ string, s *membership.ReplicatedStats) { s.Balanced, s.VitalZones = true, []string{"east"} })
+	if got := clusterhttp.Stores(ring, census)[0].State; got != "degraded" {
+		t.Errorf("got the state %q, want degraded", got)
+	}
+	if got := clusterhttp.Diagnose(ring, census); len(got) != 1 || got[0].Type != "replicated-missing" {
+		t.Errorf("got %+v, want only the missing replica", got)
 	}
 }
 
@@ -45,17 +80,6 @@ func TestHandoffQuotesNoErrorsAndNoOutdatedAdvice(t *testing.T) {
 		if !slices.ContainsFunc(problems, func(p clusterhttp.Problem) bool { return strings.HasSuffix(p.Text, "unfinished handoff: "+want) }) {
 			t.Errorf("got %+v, want %q", problems, want)
 		}
-	}
-}
-
-func TestStoresIgnoresTheSizesOfEmptyNodes(t *testing.T) {
-	got := clusterhttp.Stores(nil, storeCensus(func(node string, s *membership.ReplicatedStats) {
-		if node != "a" {
-			s.Partial, s.Keys = true, 3
-		}
-	}))
-	if got[0].Keys != 100 {
-		t.Errorf("got %+v", got)
 	}
 }
 

@@ -31,6 +31,12 @@ func slotsOf(s state) map[string]any {
 	replicas := "unspecified"
 	if s.Replicas != 0 {
 		replicas = strconv.Itoa(s.Replicas)
+	} else if slices.ContainsFunc(s.Stores, func(s StoreStats) bool { return s.State == "unavailable" }) {
+		replicas = "unknown"
+	}
+	memberItem := memberRow
+	if s.Out {
+		memberItem = leaverRow
 	}
 	own := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return s.Internal })
 	internal := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return !s.Internal })
@@ -49,7 +55,7 @@ func slotsOf(s state) map[string]any {
 		"pools":           lines(s.Pools, poolRow),
 		"stores":          lines(s.Stores, storeRow),
 		"kinds":           lines(s.Kinds, kindRow),
-		"members":         lines(urgentFirst(s.Members), memberRow),
+		"members":         lines(urgentFirst(s.Members), memberItem),
 		"entities":        lines(s.Entities, entityRow),
 		"links":           lines(s.Links, linkRow),
 		"servers":         lines(own, serverRow),

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/internal/preview"
 )
 
@@ -16,7 +17,11 @@ func TestEffectCountsTheKeysThatKeepOnlyReplicasThatAreDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	onlyDown := func(down ...string) float64 {
-		e, err := preview.Changes{Remove: []string{"b"}}.OnReplicas(ring.Snapshot(), 2, nil, down)
+		var members []membership.Member
+		for _, id := range down {
+			members = append(members, membership.Member{ID: id, Status: membership.StatusDown})
+		}
+		e, err := preview.Changes{Remove: []string{"b"}}.OnReplicas(ring.Snapshot(), 2, nil, members)
 		if err != nil {
 			t.Fatal(err)
 		}

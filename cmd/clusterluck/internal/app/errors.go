@@ -79,7 +79,7 @@ func (e *Env) Finish(ctx context.Context, cmd *cobra.Command, err error) int {
 		lines = strings.Split(strings.TrimSpace(err.Error()), "\n")
 	}
 	for i, line := range lines {
-		lines[i] = e.printable(line)
+		lines[i] = e.printable(strings.TrimSuffix(line, ": "+membership.ErrConfig.Error())) // the text before it names the fault
 	}
 	fmt.Fprintf(e.Stderr, "clusterluck: %s\n", strings.Join(lines, "\n"))
 	if code == cli.ExitUsage {

@@ -8,11 +8,13 @@ import (
 
 func TestOperandsCanBePasted(t *testing.T) {
 	for want, names := range map[string][]string{
-		"cart":       {"cart"},
-		"-- cart -v": {"cart", "-v"},
-		"'a b' '$c'": {"a b", "$c"},
-		`'it'\''s'`:  {"it's"},
-		"''":         {""},
+		"cart":         {"cart"},
+		"-- cart -v":   {"cart", "-v"},
+		"'a b' '$c'":   {"a b", "$c"},
+		`'it'\''s'`:    {"it's"},
+		"''":           {""},
+		`'a\b'`:        {`a\b`},
+		`$'a\033\047'`: {"a\x1b'"},
 	} {
 		if got := cli.Operands(names...); got != want {
 			t.Errorf("Operands(%q) = %s, want %s", names, got, want)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 // An Effect is the effect of a change on replicas.
@@ -16,11 +17,23 @@ type Effect struct {
 	// NoMajority is the largest share of a store's keys that have no running majority, and from which the change
 	// removes a replica that is down. Only an accepted loss would bring them back.
 	NoMajority float64
+	// UnavailableStores lists the results of [Unavailable] from which the change removes a node.
+	UnavailableStores []string
 }
 
-// OnReplicas returns the effect of x on a ring whose layout records the given number of copies. down lists the members
-// that are not running. A store has only the members that run it, and every new one.
-func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, down []string) (e Effect, err error) {
+// OnReplicas returns the effect of x on a ring whose layout records the given number of copies. A store has only the
+// members that run it, and every new one.
+func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, members []membership.Member) (e Effect, err error) {
+	removed := func(m membership.Member) bool { return slices.Contains(x.Remove, m.ID) }
+	announcers := Announcers(members)
+	for _, name := range Unavailable(members, stores) {
+		copies = 0 // the store's own factor is unknown, and that of the layout would mislead
+		if slices.ContainsFunc(announcers[name], removed) {
+			e.UnavailableStores = append(e.UnavailableStores, name)
+		}
+	}
+
+	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
 		if s.Copies == 0 {
@@ -43,6 +56,16 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		e.Replicas, err = replicasOf(delta, Copies(copies, stores), rule, down)
 	}
 	return e, err
+}
+
+// notRunning returns the IDs of the members that are neither alive nor suspect.
+func notRunning(members []membership.Member) (ids []string) {
+	for _, m := range members {
+		if m.Status != membership.StatusAlive && m.Status != membership.StatusSuspect {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // within returns x without its changes to the members of a ring that are not in part.

@@ -13,15 +13,36 @@ import (
 const storePrefix = "$clusterluck/store/"
 
 // AnyRunsStore reports whether one of the members announces a replicated store.
-func AnyRunsStore(members []membership.Member) bool {
+func AnyRunsStore(members []membership.Member) bool { return len(Announcers(members)) > 0 }
+
+// Announcers returns the members that have announced each replicated store. A name of more than 8 bytes is abbreviated.
+// An announcement outlasts its member's process, so it shows a store whose nodes are all down.
+func Announcers(members []membership.Member) map[string][]membership.Member {
+	byName := make(map[string][]membership.Member)
 	for _, m := range members {
 		for key := range m.Meta {
-			if strings.HasPrefix(key, storePrefix) {
-				return true
+			if name, ok := strings.CutPrefix(key, storePrefix); ok {
+				byName[name] = append(byName[name], m)
 			}
 		}
 	}
-	return false
+	return byName
+}
+
+// Unavailable returns the sorted names of the announced stores that may have data only on members that are not alive. For
+// each, no member that has announced it has reported on a store that exists.
+func Unavailable(members []membership.Member, stores []Store) (names []string) {
+	reports := func(m membership.Member) bool {
+		return slices.ContainsFunc(stores, func(s Store) bool { return s.Copies > 0 && slices.Contains(s.Runners, m.ID) })
+	}
+	away := func(m membership.Member) bool { return m.Status != membership.StatusAlive }
+	for name, announcers := range Announcers(members) {
+		if !slices.ContainsFunc(announcers, reports) && slices.ContainsFunc(announcers, away) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // A Store is a store of package replicated, by a report with its newest view. Its Copies is 0 if it was never created.

@@ -67,6 +67,7 @@ var problems = []problem{
 	{severity: repairable, phrase: "some servers are not running", found: diagnosed("dead-server")},
 	{severity: degrading, phrase: "some hosts cannot use their store", found: diagnosed("store-fault")},
 	{severity: repairable, phrase: "a store was not found", found: diagnosed("replicated-absent")},
+	{severity: repairable, phrase: "a store is unavailable", found: diagnosed("replicated-unavailable")},
 	{severity: repairable, phrase: "two stores have one name", found: diagnosed("replicated-twice")},
 	{severity: repairable, phrase: "some keys have no quorum", found: diagnosed("replicated-no-quorum")},
 	listing(repairable, "cannot use their storage", func(r *checkReply) []string { return r.NodesWith("replicated-storage") }),
@@ -91,6 +92,7 @@ var problems = []problem{
 	listing(mentioned, "paused kinds", func(r *checkReply) []string { return r.Paused }),
 	{severity: mentioned, phrase: "an export suspends delivery", found: diagnosed("export-hold")},
 	listing(mentioned, "without a zone", func(r *checkReply) []string { return r.WithoutZone }),
+	{severity: mentioned, phrase: "some zones look alike", found: diagnosed("similar-zones")},
 }
 
 // listing returns a problem that is found if it has subjects.

@@ -69,7 +69,8 @@ ping time from the connected node, and QUEUE is the number of casts queued for t
 names the relay if the direct path to a member is broken. STATE also shows whether a member is
 draining or drained.
 If there are pools, POOLS lists those of each live member, and a second table has each pool's shares.
-Another table lists the replicated stores. Their sizes are estimates, which can be a minute old.
+Another table lists the replicated stores. Their sizes are estimates, which can be a minute old, and
+are left out during a fault or a handoff that would distort them.
 To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
@@ -130,10 +131,16 @@ func status(ctx context.Context, e *app.Env, c *client.Client) (s statusReply, e
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
 	s.Diagnosis, s.Stores = census.Diagnose(v.Listed), clusterhttp.Stores(v.Listed, census)
+	if s.Has("replicated-unavailable") && preview.Copies(0, stores) == 0 {
+		s.Settings.Replicas = 0 // the store's factor is unknown, and that of the layout would mislead
+	}
 	if s.Pools, err = v.PoolShares(); err != nil {
 		return s, err
 	}
 	shares := v.Shares()
+	if v.State.Out {
+		clear(shares) // its ring has only itself, but it serves no key
+	}
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
 		row.drainStatus, row.Pools = drains[m.ID], m.Pools()

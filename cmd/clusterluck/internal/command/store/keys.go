@@ -4,7 +4,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership/replicated"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 // A keyResult is the JSON output of the commands for one key.
@@ -106,7 +104,7 @@ exits 0.`,
 }
 
 func get(ctx context.Context, e *app.Env, t target, key string, format cli.Format) error {
-	values, err := readValues(ctx, e, t, key, format)
+	values, err := readValues(ctx, t, key, format)
 	if err != nil {
 		return err
 	}
@@ -128,13 +126,10 @@ func get(ctx context.Context, e *app.Env, t target, key string, format cli.Forma
 }
 
 // readValues returns the values of a key, with their deadlines if the format shows those.
-func readValues(ctx context.Context, e *app.Env, t target, key string, format cli.Format) (values []replicated.Value, _ error) {
+func readValues(ctx context.Context, t target, key string, format cli.Format) (values []replicated.Value, _ error) {
 	if format != cli.Table {
 		entry, _, err := t.GetEntry(ctx, key)
-		if !errors.Is(err, transport.ErrNoHandler) {
-			return entry.Values, err
-		}
-		e.Note("node %s must be upgraded to report deadlines, so the output omits them", cli.Safe(t.member.Node))
+		return entry.Values, err
 	}
 	all, _, err := t.Get(ctx, key)
 	for _, data := range all {
