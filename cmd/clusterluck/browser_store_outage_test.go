@@ -46,18 +46,19 @@ func TestBrowserShowsNoWrongSizeOfAStore(t *testing.T) {
 	row := tableRow("stores", "kv")
 	b.until(row+`.startsWith('kv | healthy | 3 | about 20 keys')`, 2*time.Minute)
 
-	script(t, nodes[0], cli.ExitOK, "call kv copies 5")
-	for deadline := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
-		text := evaluate[string](b, row)
-		if !strings.Contains(text, "| about 20 keys") && !strings.Contains(text, "| unknown |") || time.Now().After(deadline) {
-			t.Fatalf("got the row %q during the handoff", text)
-		}
-		if strings.HasPrefix(text, "kv | healthy | 5 | about 20 keys") {
-			break
+	for _, copies := range []string{"5", "3"} {
+		script(t, nodes[0], cli.ExitOK, "call kv copies "+copies)
+		for deadline := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
+			text := evaluate[string](b, row)
+			if !strings.Contains(text, "| about 20 keys") && !strings.Contains(text, "| unknown |") || time.Now().After(deadline) {
+				t.Fatalf("got the row %q during the handoff to %s copies", text, copies)
+			}
+			if strings.HasPrefix(text, "kv | healthy | "+copies+" | about 20 keys") {
+				break
+			}
 		}
 	}
 
-	script(t, nodes[0], cli.ExitOK, "call kv copies 3\nwait --settled")
 	kill(t, nodes[4], nodes[0])
 	b.until(row+`.startsWith('kv | degraded | 3 | unknown |')`, time.Minute)
 	b.quiet()

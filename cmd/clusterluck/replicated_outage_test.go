@@ -167,3 +167,24 @@ func TestCheckWarnsOfZonesThatLookAlike(t *testing.T) {
 		}
 	})
 }
+
+// The handoff to fewer copies ends before the nodes have deleted the others.
+func TestStatusCountsNoKeyThatANodeHasHandedOff(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, stores := storeRing(t, 5, "a", "b", "c", "d", "e")
+		elapse(time.Second)
+		hold := func(holding bool) {
+			for _, s := range stores {
+				s.holding.Store(holding)
+			}
+		}
+
+		hold(true)
+		script(t, nodes[0], cli.ExitOK, "call kv copies 3")
+		elapse(time.Second)
+		script(t, nodes[0], cli.ExitOK, "status", " 3 - - ")
+		hold(false)
+		elapse(5 * time.Second)
+		script(t, nodes[0], cli.ExitOK, "status", "kv healthy 3 20 ")
+	})
+}

@@ -225,7 +225,7 @@ func TestCheckFailsForTheFaultsOfAStore(t *testing.T) {
 			nodes := formRing(t, "a", "b")
 			startStores(t, nodes...)
 			elapse(3 * time.Second)
-			script(t, nodes[0], cli.ExitDegraded, "check", "a store was not found", "if this is a new cluster, run clusterluck store create kv")
+			script(t, nodes[0], cli.ExitDegraded, "check", "a store was not found", "if this is a new cluster, add 1 node, or use --copies 1: run clusterluck store create --copies 1 kv")
 			script(t, nodes[0], cli.ExitOK, "check --restart b")
 		})
 	})

@@ -84,7 +84,7 @@ func (s *StoreStats) addSizes(reports []storeMember, view uint64) {
 			continue
 		}
 		s.MostSiblings = max(s.MostSiblings, r.MostSiblings)
-		if r.View == view && !r.Settling && !r.Partial && !r.Stale && r.DamagedShare == 0 {
+		if r.View == view && !r.Settling && !r.Partial && !r.Surplus && !r.Stale && r.DamagedShare == 0 {
 			keys, bytes = keys+r.Keys, bytes+r.Bytes
 			counted++
 		}

@@ -30,6 +30,7 @@ func TestSizeOfAStoreIsRightOrUnknown(t *testing.T) {
 		"one of an unknown share is down": {func(_ string, s *stats) { s.Missing = []string{"d"} }, 0},
 		"one with every key is down":      {func(_ string, s *stats) { s.Copies = 4 }, 75},
 		"a handoff":                       {func(_ string, s *stats) { s.Nodes, s.Settling = three, true }, 0},
+		"just after a handoff":            {func(_ string, s *stats) { s.Nodes, s.Surplus = three, true }, 0},
 		"none has counted":                {func(_ string, s *stats) { s.Nodes, s.Partial = three, true }, 0},
 		"two are empty": {func(node string, s *stats) {
 			if s.Nodes = three; node != "a" {

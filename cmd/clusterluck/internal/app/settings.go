@@ -87,8 +87,8 @@ func Fill(f *settings.Finder, flags *pflag.FlagSet) error {
 // FinderOf returns the Finder that fills in the flags of cmd from the environment and the
 // config file.
 func (e *Env) FinderOf(cmd *cobra.Command, file *settings.Config) settings.Finder {
-	var sections []string
-	for c := cmd; c.HasParent(); c = c.Parent() {
+	sections := []string{cmd.Name()}
+	for c := cmd.Parent(); c != nil && c.HasParent(); c = c.Parent() {
 		sections = append(sections, c.Name())
 	}
 	return settings.Finder{

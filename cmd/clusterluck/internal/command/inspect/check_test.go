@@ -58,6 +58,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Diagnosis: diagnosis("dead-server")}, "some servers are not running", true, false},
 		{checkReply{Diagnosis: diagnosis("store-fault")}, "some hosts cannot use their store", true, true},
 		{checkReply{Diagnosis: diagnosis("replicated-absent")}, "a store was not found", true, false},
+		{checkReply{Diagnosis: diagnosis("replicated-unavailable")}, "a store is unavailable", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-twice")}, "two stores have one name", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-no-quorum")}, "some keys have no quorum", true, false},
 		{checkReply{Diagnosis: diagnosis("replicated-storage", "a")}, "cannot use their storage: a", true, false},
@@ -76,6 +77,7 @@ func TestEachProblemHasItsPhraseAndEffect(t *testing.T) {
 		{checkReply{Problems: []clusterhttp.Problem{{Type: "overload", Nodes: []string{"b", "a"}}}}, "overloaded: a, b", false, false},
 		{checkReply{Paused: []string{"x"}}, "paused kinds: x", false, false},
 		{checkReply{WithoutZone: []string{"x"}}, "without a zone: x", false, false},
+		{checkReply{Diagnosis: diagnosis("similar-zones")}, "some zones look alike", false, false},
 	}
 	if len(tests) != len(problems) {
 		t.Fatalf("got %d cases for %d problems", len(tests), len(problems))
