@@ -84,8 +84,8 @@ Each limit has a known cause. The checks allow exactly these outcomes:
   ` + "`ForgetAfter`" + `, a command during it or its merge can also fail, be lost or be undone, and so can one that had reached only one side. The cluster still
   converges. [Testing](docs/internals/testing.md#limits-of-the-protocol) gives the cause, and the exact exemption.
 - **A former member can be [forgotten early](docs/how-to/evict-members.md#forget-former-members)** after a long partition, which does not bring it back.
-- **A repeated import in memory mode skips a message** if its key has received another since the first attempt. It repeats a message to a key without a state
-  if the host that delivered it has crashed since. No host can then tell whether it was delivered.
+- **A repeated import in memory mode repeats a message** if the host of its receiver has crashed since the delivery. The key's state and its record
+  of the message are then both lost.
 - **A call among separated instances can time out** without any fault, because it waits while [another instance runs jobs of its key](docs/entities/networks.md#without-a-network).
 
 ### Misjudged sides
