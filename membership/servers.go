@@ -27,6 +27,8 @@ type Server struct {
 	Lost uint64 `json:"lost"`
 	// Crashes is the number of times that the server crashed.
 	Crashes uint64 `json:"crashes"`
+	// Children is the number of its [genserver.Children]. The other fields include their messages.
+	Children int `json:"children,omitempty"`
 }
 
 // Servers returns the statistics of this node's GenServers, sorted by name. It includes
@@ -38,7 +40,7 @@ func (c *Cluster) Servers() []Server {
 			continue
 		}
 		if s, ok := genserver.StatsOf(c.kernel, name); ok {
-			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Shed + s.Unhandled, s.Crashes})
+			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Shed + s.Unhandled, s.Crashes, s.Children})
 		}
 	}
 	slices.SortFunc(servers, func(a, b Server) int { return strings.Compare(a.Name, b.Name) })

@@ -25,13 +25,13 @@ const answersHeld = 16
 // codeOf returns the wire code and text of an error.
 func codeOf(err error) (code, text string) {
 	if remote, ok := errors.AsType[*RemoteError](err); ok {
-		return wire.Cut(remote.Code, wire.CodeMax), wire.Cut(remote.Text, wire.TextMax)
+		return wire.Cut(remote.Code, wire.CodeMax), wire.Shorten(remote.Text, wire.TextMax)
 	}
 	var c interface{ Code() string }
 	if errors.As(err, &c) {
 		code = c.Code()
 	}
-	return wire.Cut(code, wire.CodeMax), wire.Cut(err.Error(), wire.TextMax)
+	return wire.Cut(code, wire.CodeMax), wire.Shorten(err.Error(), wire.TextMax)
 }
 
 // reply answers a call from the peer. See [outbox.sendReply] for buffered.
@@ -136,7 +136,7 @@ func closeReader(r io.Reader) {
 // answerError fails a call from the peer.
 func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	if len(data) > wire.BodyMax {
-		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (error data too large to send)"
+		data, text = nil, text+wire.DataOmitted
 	}
 	return l.out.sendReply(corr, false, func(b []byte) []byte { return wire.AppendError(b, corr, code, text, data) })
 }

@@ -4,6 +4,7 @@ package clusterhttp
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -82,7 +83,11 @@ func linkRow(l membership.Link) markup {
 }
 
 func serverRow(s server) markup {
-	return compose("<tr>%v%v%v%v%v%v</tr>", cell(safeLine(s.Name)),
+	name := safeLine(s.Name)
+	if s.Children > 0 {
+		name = safeLine(fmt.Sprintf("%s (children: %d)", s.Name, s.Children))
+	}
+	return compose("<tr>%v%v%v%v%v%v</tr>", cell(name),
 		numberCell(s.Waiting), numberCell(s.Handled), numberCell(s.Failed), numberCell(s.Lost), numberCell(s.Crashes))
 }
 

@@ -18,17 +18,18 @@ import (
 // [From.Reply] of another call, or to a local [Cast]. The reply that fn returns may refer to
 // the body.
 func HandleBorrowed[Rep any](s *Server, event string, fn func(ctx context.Context, from From, body []byte) (Rep, error)) {
-	s.register(event, &borrowing[Rep]{typed[[]byte, Rep]{fn}})
+	s.register(event, &borrowing[Rep]{typed[[]byte, Rep]{fn: fn}})
 }
 
 // borrowing is the handler that HandleBorrowed registers.
 type borrowing[Rep any] struct{ typed[[]byte, Rep] }
 
 func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
-	if it.from == nil {
+	p, isEncoded := it.value.(*payload)
+	if it.from == nil || !isEncoded { // a parent has decoded the request of its child
 		return h.typed.serve(ctx, from, it)
 	}
-	encoded := *it.value.(*payload)
+	encoded := *p
 	body, ok := wire.ParseBytes(encoded)
 	if !ok {
 		var err error

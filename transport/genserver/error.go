@@ -13,8 +13,10 @@ import (
 //
 //   - Code (string) identifies the error for [errors.Is]. It is truncated to 64 bytes
 //     when sent to another node.
-//   - Text (string) is the human-readable message.
-//   - Data ([]byte) holds optional details, in a format that the application defines.
+//   - Text (string) is the human-readable message. Another node receives at most 1,024 bytes
+//     of it: the start and the end of a longer text, with " [...] " between them.
+//   - Data ([]byte) holds optional details, in a format that the application defines. Data of
+//     more than 65 KiB is not sent to another node, and a note at the end of the text says so.
 //
 // Nothing else of an error is sent to another node. A handler can return an *Error
 // directly, and a local or remote caller can extract it with [errors.As]. An error
@@ -75,7 +77,8 @@ var (
 	ErrNested = NewError("nested", "a request made by the handler failed")
 
 	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
-	// could not be decoded into the caller's reply type.
+	// could not be decoded into the caller's reply type. It also reports a deferred reply
+	// that does not have the type of its [Method].
 	ErrBadReply = NewError("bad-reply", "cannot encode or decode the reply")
 
 	// ErrNotCall reports an attempt to reply to a cast.

@@ -37,7 +37,10 @@ func (ep *endpoint) reportPanic(message string, value any, stack []byte) {
 
 // logFailedCast logs the error of a cast or a timer message. It omits the error of a handler that
 // has only noticed the end of its incarnation, which logs the number of such casts.
+// The failure also counts as a use of one of Children.
 func (s *Server) logFailedCast(event, from string, err error) {
+	s.ep.keyed.touch() // it may hold a batch that it has failed to flush, which an idle end would lose
+
 	log := failureLogger(s.ep.k)
 	if !log.Enabled(context.Background(), slog.LevelWarn) {
 		return

@@ -52,7 +52,8 @@ const (
 	//
 	// While a supervised server waits for Group.Backoff, or once its restart has taken a
 	// second, Block acts as [Reject], also for the senders that were blocked. Their
-	// messages would otherwise hold up those for the node's other servers.
+	// messages would otherwise hold up those for the node's other servers. Block also acts as Reject
+	// for each of [Children].
 	Block Policy = iota
 
 	// Reject rejects the new message with [transport.ErrOverload].

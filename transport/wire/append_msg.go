@@ -16,7 +16,7 @@ const codeNone = "unknown"
 // An END with a nil Code and an empty Text marks its stream as complete. Any
 // other END aborts the stream, with the code "unknown" if Code is empty.
 //
-// Code and Text are sanitized as by [Cut], to at most [CodeMax] and [TextMax]
+// Code and Text are sanitized as by [Cut] and [Shorten], to at most [CodeMax] and [TextMax]
 // bytes. The caller must keep every other field within its limit.
 func Append(dst []byte, m *Msg) []byte {
 	switch m.Kind {
@@ -99,13 +99,16 @@ func appendOpen(dst []byte, m *Msg) []byte {
 	return EndFrame(appendLane(dst, m.Lane), at)
 }
 
-// appendFault appends an error code and text, each truncated to its limit.
+// appendFault appends an error code and text, each within its limit.
 func appendFault(dst, code, text []byte) []byte {
 	dst = appendText(dst, code, CodeMax)
+	if len(text) > TextMax || !utf8.Valid(text) {
+		text = []byte(Shorten(string(text), TextMax))
+	}
 	return appendText(dst, text, TextMax)
 }
 
-// Cut returns an error code or text as the peer would receive it. It replaces
+// Cut returns an error code as the peer would receive it. It replaces
 // invalid UTF-8 with U+FFFD, and truncates the result at a character boundary to
 // at most limit bytes, such as [CodeMax]. The Append functions do this
 // themselves, so their arguments need not be cut first.
@@ -120,6 +123,30 @@ func Cut(s string, limit int) string {
 		s = s[:limit]
 	}
 	return s
+}
+
+// omission marks the place where [Shorten] has removed text.
+const omission = " [...] "
+
+// DataOmitted is the note at the end of an error's text if the error's data exceeds [BodyMax], and is not sent.
+const DataOmitted = " (error data too large to send)"
+
+// Shorten returns an error text as the peer would receive it. It replaces invalid UTF-8 with U+FFFD.
+// If the result exceeds limit bytes, such as [TextMax], Shorten replaces its middle with " [...] ".
+// It keeps the end, because that is where a wrapped error states its cause.
+func Shorten(s string, limit int) string {
+	s = strings.ToValidUTF8(s, "\uFFFD")
+	kept := limit - len(omission)
+	if len(s) <= limit || kept < 0 {
+		return Cut(s, limit)
+	}
+
+	head := Cut(s, kept/2)
+	tail := len(s) - (kept - len(head))
+	for tail < len(s) && !utf8.RuneStart(s[tail]) {
+		tail++
+	}
+	return head + omission + s[tail:]
 }
 
 // appendText appends s as a CBOR text string, sanitized as by [Cut].

@@ -211,16 +211,17 @@ func TestAppendSanitizesCodesAndTexts(t *testing.T) {
 		{"as they are", "overload", "mailbox is full", "overload", "mailbox is full"},
 		{"none", "", "", "", ""},
 		{"no code", "", "disk is gone", "", "disk is gone"},
-		{"cut between two characters", bad[1:], bad[1:], bad[1:64], bad[1:1024]},
+		{"cut between two characters", bad[1:], bad[1:], bad[1:64], bad[1:508] + " [...] " + bad[1:511]},
 		{"replaced", "\xff", "a\xffb", "\ufffd", "a\ufffdb"},
-		{"grown and cut", strings.Repeat("\xff.", 40), bad, strings.Repeat("\ufffd.", 16), "\ufffd" + bad[1:1021]},
+		{"grown and cut", strings.Repeat("\xff.", 40), bad, strings.Repeat("\ufffd.", 16), "\ufffd" + bad[1:505] + " [...] " + bad[1:511]},
+		{"the cause at the end", "", strings.Repeat("t", 2000) + ": full", "", strings.Repeat("t", 508) + " [...] " + strings.Repeat("t", 503) + ": full"},
 		{"at the limits", strings.Repeat("c", 64), strings.Repeat("t", 1024), strings.Repeat("c", 64), strings.Repeat("t", 1024)},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			// Cut must return exactly what the peer will see.
-			if code, text := wire.Cut(tt.code, wire.CodeMax), wire.Cut(tt.text, wire.TextMax); code != tt.wantCode || text != tt.wantText {
-				t.Errorf("Cut returns code %q and text %q, want %q and %q", code, text, tt.wantCode, tt.wantText)
+			// Cut and Shorten must return exactly what the peer will see.
+			if code, text := wire.Cut(tt.code, wire.CodeMax), wire.Shorten(tt.text, wire.TextMax); code != tt.wantCode || text != tt.wantText {
+				t.Errorf("got code %q and text %q, want %q and %q", code, text, tt.wantCode, tt.wantText)
 			}
 			for _, k := range []wire.Kind{wire.KindError, wire.KindDown, wire.KindGoAway, wire.KindDropped, wire.KindEnd} {
 				wantCode, wantText := tt.wantCode, tt.wantText

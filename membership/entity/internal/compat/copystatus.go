@@ -82,7 +82,7 @@ func (c *StatusCopy) keepErrors(rows []store.Row) {
 		if c.parked[r.Kind] == nil {
 			c.parked[r.Kind] = make(map[string]store.LastError)
 		}
-		e := store.LastError{At: time.Now(), Text: wire.Cut(r.Error, store.MaxBriefErrorLen)}
+		e := store.LastError{At: time.Now(), Text: wire.Shorten(r.Error, store.MaxBriefErrorLen)}
 		c.parked[r.Kind][store.FailureKey(r.ID, r.Key, r.Method)] = e
 	}
 }

@@ -73,7 +73,7 @@ func (r *recorder) note(m store.Message, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.unsaved) < maxNotes {
-		r.unsaved[store.FailureKey(m.ID, m.Key, m.Method)] = store.LastError{At: time.Now(), Text: wire.Cut(text, store.MaxBriefErrorLen)}
+		r.unsaved[store.FailureKey(m.ID, m.Key, m.Method)] = store.LastError{At: time.Now(), Text: wire.Shorten(text, store.MaxBriefErrorLen)}
 		r.wake()
 	}
 }

@@ -37,9 +37,9 @@ const handlerMark = "$handler:"
 // Failure returns the result of a run that failed with err.
 func Failure(err error) Result {
 	e := genserver.ErrorOf(err)
-	f := failure{Code: failureCode(e.Code, err), Text: validText(e.Text, wire.TextMax)}
-	if len(e.Data)+len(handlerMark) <= wire.BodyMax {
-		f.Data = e.Data
+	f := failure{Code: failureCode(e.Code, err), Text: validText(e.Text), Data: e.Data}
+	if len(e.Data)+len(handlerMark) > wire.BodyMax {
+		f.Text, f.Data = validText(e.Text+wire.DataOmitted), nil
 	}
 	r, _ := wire.AppendBody([]byte{ResultFailure}, &f, nil) // its strings are valid
 	return r
@@ -62,7 +62,7 @@ func failureCode(code string, err error) string {
 	case transport.KnownCode(code):
 		code = transport.CodeOfHandler + code // a client repeats a call after some of these codes, such as "stopped"
 	}
-	return validText(code, wire.CodeMax)
+	return wire.Cut(strings.ToValidUTF8(code, "?"), wire.CodeMax)
 }
 
 // IsContextCode reports whether code is that of a handler which has returned the error of a context.

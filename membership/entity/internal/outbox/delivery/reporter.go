@@ -140,7 +140,7 @@ func ErrorText(err error, limit int) string {
 		err = cause // without the receiver's name
 	}
 	text := strings.ReplaceAll(protocol.OutcomeOf(err).Text, "\x00", "\uFFFD")
-	return wire.Cut(text, limit)
+	return wire.Shorten(text, limit)
 }
 
 // ReportFailure passes a failure to Config.Failed, and reports whether it is notable. One that is normal while

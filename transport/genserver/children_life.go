@@ -1,0 +1,307 @@
+package genserver
+
+// This file runs the life of one key's child.
+//
+//	begin   waits for the key's previous child, and registers the name
+//	start   runs an incarnation
+//	follow  takes over when that has ended: it runs the OnStop functions, and then calls start again or end
+//	end     frees the name, and so lets the key's next child begin
+//
+// The mailbox accepts requests from before begin until the child drains. Every graceful end is a drain: an idle end,
+// Children.Stop, the child's own Stop and the parent's. Later requests go to a new child, so a request never has to
+// be sent twice. Only end ends the endpoint, even after Kill, because the next child must wait for OnStop.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver/internal/work"
+)
+
+// onStopTime is the time for which the next child of a key waits for the OnStop functions of the previous one. It waits
+// as long for the running handler of a child that was killed, or that has crashed in an Async function.
+const onStopTime = shutdownTime
+
+// A keyedChild is one of [Children]. It has one endpoint, and an incarnation for each start.
+type keyedChild struct {
+	set  *Children
+	key  string
+	ep   *endpoint
+	used atomic.Int64 // the last use, on the clock of ep.deadlines
+
+	// Guarded by ep.mu.
+	idleTimer *time.Timer // nil before the first start, and if the set has no idle time
+	cutoff    work.Cutoff // of the parent's stop
+}
+
+// An ending passes an incarnation that has been detached between its own goroutine and follow.
+type ending struct {
+	hadRequest bool          // the incarnation has taken a message from the queue, so a restart makes progress
+	arrived    chan struct{} // closed when its last handler has returned
+	admitted   chan struct{} // closed when it may run its OnStop functions
+}
+
+func newKeyedChild(cs *Children, key string) *keyedChild {
+	parent := cs.parent.ep
+	c := &keyedChild{set: cs, key: key, ep: newEndpoint(parent.k, childName(parent.name, key))}
+	c.ep.keyed = c
+	c.ep.box.neverBlocks = true
+
+	// The endpoint is in use before it is registered, so it cannot wait for these.
+	c.ep.claims, c.ep.troubled, c.ep.kernelValues = parent.claims, parent.troubled, parent.kernelValues
+	return c
+}
+
+// begin starts the child once the key's previous child, which may be nil, has ended.
+func (c *keyedChild) begin(previous *keyedChild) {
+	if previous != nil {
+		<-previous.ep.done
+	}
+	if err := c.register(); err != nil {
+		c.failQueue(err)
+		c.end(err)
+		return
+	}
+	c.start()
+}
+
+// register gives the child its name. A child of an earlier parent may hold the name until it has cleaned up.
+func (c *keyedChild) register() error {
+	for {
+		holder := local(c.ep.k, c.ep.name)
+		if holder == nil || holder.keyed == nil {
+			return c.ep.k.Register(c.ep.name, c.ep)
+		}
+		<-holder.done
+	}
+}
+
+// start starts an incarnation. If its init function fails, follow deals with that as with any other end.
+func (c *keyedChild) start() {
+	cs := c.set
+	if cs.killed.Load() {
+		c.end(transport.ErrStopped)
+		return
+	}
+
+	_, _ = c.ep.start(context.Background(), func(ctx context.Context, s *Server) error {
+		if !c.prepare() {
+			return transport.ErrStopped
+		}
+		return cs.init(ctx, s, c.key)
+	})
+}
+
+// prepare starts the idle time of a new incarnation. It reports false if the parent was killed while that was created.
+func (c *keyedChild) prepare() bool {
+	c.touch()
+	c.ep.mu.Lock()
+	defer c.ep.mu.Unlock()
+	if c.set.idle > 0 && c.idleTimer == nil && !c.ep.over {
+		c.idleTimer = time.AfterFunc(c.set.idle, c.drainIfIdle)
+	}
+	return !c.set.killed.Load()
+}
+
+// touch records a use of the child. c may be nil.
+func (c *keyedChild) touch() {
+	if c != nil && c.set.idle > 0 {
+		c.used.Store(c.ep.deadlines.now())
+	}
+}
+
+// drainIfIdle stops a child that is idle. A request that arrives meanwhile is handled by this child or by the next.
+func (c *keyedChild) drainIfIdle() {
+	if c.checkIdle() {
+		c.drain()
+	}
+}
+
+// checkIdle reports whether the child is idle. If it is not, checkIdle sets the timer for the next check.
+func (c *keyedChild) checkIdle() bool {
+	ep, idle := c.ep, c.set.idle
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	if ep.draining {
+		return false
+	}
+
+	left := idle - time.Duration(ep.deadlines.now()-c.used.Load())
+	switch {
+	case left > 0:
+		c.idleTimer.Reset(left)
+	case ep.inc == nil || ep.hasRequestsLocked() || ep.inc.ledgerLocked().Awaited() > 0:
+		c.idleTimer.Reset(max(idle/16, time.Millisecond))
+	default:
+		return true
+	}
+	return false
+}
+
+// hasRequestsLocked reports whether a call or a cast is queued or being handled, or a call waits for its reply.
+func (ep *endpoint) hasRequestsLocked() bool {
+	for it := range ep.box.unfinished {
+		if it.isRequest() {
+			return true
+		}
+	}
+	return ep.calls.numDeferred() > 0
+}
+
+// drain makes the child refuse requests, and end once it has handled its queue. Unlike Server.Stop, it also applies to a
+// child that has no incarnation now.
+func (c *keyedChild) drain() {
+	cutoff := c.set.parent.cutoff().ForChild()
+
+	ep := c.ep
+	ep.mu.Lock()
+	c.cutoff = c.cutoff.Min(cutoff)
+	ep.draining = true
+	ep.box.setPaused(false)
+	if ep.inc != nil {
+		ep.inc.limitAsyncsLocked(c.cutoff)
+	}
+	wake := ep.box.interrupt()
+	ep.mu.Unlock()
+	rouse(wake)
+}
+
+// kill kills the child's incarnation, if it has one, and discards its queue.
+func (c *keyedChild) kill() {
+	c.ep.mu.Lock()
+	s := c.ep.inc
+	c.ep.mu.Unlock()
+	if s != nil {
+		s.Kill()
+	}
+	c.discardQueue()
+}
+
+// follow takes over from the incarnation s, which has been detached.
+func (c *keyedChild) follow(s *Server) {
+	// A restart that takes no request from the queue could repeat forever.
+	crashed := errors.Is(s.why, transport.ErrCrashed)
+	mayRestart := crashed && s.ending.hadRequest
+	switch {
+	case mayRestart:
+	case s.why == transport.ErrStopped && (s.serving.Load() || c.set.killed.Load()):
+		c.discardQueue() // it is empty, unless the child was killed
+	default:
+		c.failQueue(s.why)
+	}
+
+	c.cleanUp(s)
+	if mayRestart && c.keepsRequests() {
+		c.start()
+		return
+	}
+	c.end(s.why)
+}
+
+// keepsRequests reports whether requests wait for a new incarnation. If none does, the child accepts no more.
+func (c *keyedChild) keepsRequests() bool {
+	c.ep.mu.Lock()
+	defer c.ep.mu.Unlock()
+	if c.ep.hasRequestsLocked() {
+		return true
+	}
+	c.ep.draining = true
+	return false
+}
+
+// cleanUp lets s run its OnStop functions, and waits until they have returned or used up their time.
+func (c *keyedChild) cleanUp(s *Server) {
+	cs := c.set
+	if !isClosedWithin(s.ending.arrived, onStopTime) {
+		c.ep.logUnfinished("children were replaced while a handler was still running", 1)
+		close(s.ending.admitted)
+		return
+	}
+
+	if s.hasOnStop.Load() {
+		defer cs.beginCleanup()()
+	}
+	close(s.ending.admitted)
+	if isClosedWithin(s.gone, onStopTime) {
+		return
+	}
+	c.ep.logUnfinished("OnStop functions of children have used up their time", 1)
+
+	// The key may now have a new child. The parent's stop still waits, because the program may exit after that.
+	cs.parent.ep.mu.Lock()
+	cs.addRunningLocked()
+	cs.parent.ep.mu.Unlock()
+	go func() {
+		<-s.gone
+		cs.doneRunning()
+	}()
+}
+
+// isClosedWithin waits for c to be closed, and reports false if d passes first.
+func isClosedWithin(c <-chan struct{}, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-c:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
+
+// takeQueue makes the child refuse requests, and removes the queued ones. It takes none from a running incarnation.
+func (c *keyedChild) takeQueue() []item {
+	c.ep.mu.Lock()
+	defer c.ep.mu.Unlock()
+	if c.ep.inc != nil {
+		return nil
+	}
+	c.ep.draining = true
+	return c.ep.box.drain()
+}
+
+// discardQueue discards the requests of a child that was killed.
+func (c *keyedChild) discardQueue() { c.ep.discard(c.takeQueue(), 0) }
+
+// failQueue fails the requests of a child that could not start.
+func (c *keyedChild) failQueue(cause error) {
+	if crash, ok := cause.(*CrashError); ok {
+		cause = crash.withoutStack()
+	}
+	err := handlerError(fmt.Errorf("start the child of key %.80q: %w", c.key, cause))
+
+	calls, casts := 0, 0
+	items := c.takeQueue()
+	for i := range items {
+		switch it := &items[i]; {
+		case it.isCast():
+			casts++
+			c.ep.lose(it, transport.ErrDropped)
+		case it.kind == toHandler:
+			if it.req.isOpen() {
+				calls++
+			}
+			c.ep.lose(it, err)
+		}
+	}
+
+	// A failure that callers receive may be routine, such as that of an unknown key.
+	if casts > 0 || calls == 0 {
+		logFailure(c.ep.k, "child failed to start", c.ep.name, err)
+	}
+}
+
+// end ends the endpoint, which has no incarnation.
+func (c *keyedChild) end(reason error) {
+	c.ep.end(reason)
+	c.ep.mu.Lock()
+	stopTimer(&c.idleTimer)
+	c.ep.mu.Unlock()
+
+	c.set.remove(c)
+	c.set.doneRunning()
+}

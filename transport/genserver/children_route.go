@@ -1,0 +1,275 @@
+package genserver
+
+// This file moves requests from a parent to its children.
+//
+// The parent takes a request from its mailbox, finds the key, and puts the request into the child's mailbox. It never
+// waits for the child. A call is replaced by a new request of the child, which answers the caller directly. Interceptors
+// and statistics therefore see each request once, at the child, and the parent's stop does not wait for a slow child.
+//
+// A local call to an idle parent takes a shortcut: the caller finds the child itself. See callChild.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime/debug"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// Route makes the parent pass each call or cast of m to the child of its key. Call it from the init function of the
+// parent. It checks m as [Method.Handle] does. Incoming interceptors and [Server.Observe] see such a request at the child,
+// and not at the parent.
+//
+// The function key returns the key of a request, which may be any string. It can run in several goroutines at once,
+// and more than once for a request, so it must depend only on the request. If it panics, only that request fails.
+func (cs *Children) Route[Req, Rep any](m Method[Req, Rep], key func(Req) string) {
+	if key == nil {
+		cs.parent.misconfigured(fmt.Errorf("%w: the route of method %q has no key function", transport.ErrConfig, m.Name))
+		return
+	}
+	m.install(cs.parent, &route{resolve: func(k Kernel, value any) (string, any, error) {
+		if req, ok := as[Req](value); ok {
+			return key(req), value, nil
+		}
+		req, err := convert[Req](k, value)
+		if err != nil {
+			return "", nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
+		}
+		return key(req), req, nil
+	}})
+}
+
+// A route takes the place of a handler in the parent's table.
+type route struct {
+	// resolve returns the key of a request, and the decoded request, so that the child need not decode it again.
+	resolve func(k Kernel, value any) (key string, decoded any, err error)
+}
+
+// serve is reached only if the route was added while its request was being dispatched.
+func (*route) serve(context.Context, *From, *item) (any, error) { return nil, transport.ErrNoHandler }
+
+// keyOf is resolve, but converts a panic to a [*CrashError]. One bad request must not end the children of all keys.
+func (r *route) keyOf(ep *endpoint, event string, value any) (key string, decoded any, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = &CrashError{Server: ep.name, Event: event, Value: v, Stack: debug.Stack()}
+		}
+	}()
+	return r.resolve(ep.k, value)
+}
+
+// routeOf returns the route of an event, or nil if it has none or the sender may not use it. The parent's init function
+// must have returned.
+func (cs *Children) routeOf(event string, role transport.Role) *route {
+	table := cs.parent.handlers.Load()
+	if !table.permits(role, event) {
+		return nil
+	}
+	r, _ := table.byEvent[event].(*route)
+	return r
+}
+
+// callChild begins a local call at its running child, and so saves the switch to the parent's goroutine. It shortens
+// forward, and reports false if the call must take that path. The arguments are those of beginCall.
+func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (localCall, bool, error) {
+	ep := cs.parent.ep
+	if !cs.parent.serving.Load() || ep.encode { // under EncodeLocal, the key must come from the decoded request
+		return localCall{}, false, nil
+	}
+	r := cs.routeOf(event, transport.RoleNode)
+	if r == nil {
+		return localCall{}, false, nil
+	}
+	key, value, err := r.keyOf(ep, event, value)
+	if err != nil {
+		return localCall{}, false, nil
+	}
+
+	// A parent that sleeps has passed on the caller's earlier casts, so the call cannot overtake them.
+	var child *keyedChild
+	ep.mu.Lock()
+	if cs.parent.isUndisturbed() && ep.box.isAsleep() && !ep.box.isGated() {
+		child = cs.byKey[key]
+	}
+	ep.mu.Unlock()
+	if child == nil {
+		return localCall{}, false, nil
+	}
+
+	c, err := child.ep.beginCall(ctx, event, value, nil, lane, isolated)
+	isStopping := err == transport.ErrNoServer
+	return c, !isStopping, err
+}
+
+// forward passes a message that the parent has claimed to its child. It reports false if the event has no route.
+func (cs *Children) forward(it *item) bool {
+	s, from := cs.parent, source{node: cs.parent.ep.node, role: transport.RoleNode}
+	if it.from != nil {
+		from = *it.from
+	}
+	r := cs.routeOf(it.event, from.role)
+	if r == nil {
+		return false
+	}
+	s.passedOver.Add(1)
+
+	key, value, err := r.keyOf(s.ep, it.event, it.value)
+	if crash, ok := err.(*CrashError); ok {
+		s.ep.logPanic("key function panicked", crash.Value, crash.Stack)
+		err = fmt.Errorf("%w: the key function panicked: %v", transport.ErrBadRequest, crash.Value)
+	}
+	if err != nil { // the request fails as if a handler could not decode it
+		s.handled++
+		s.sender.node = from.node
+		s.conclude(it, nil, err)
+		it.release()
+		return true
+	}
+
+	if err := cs.move(it, key, value); err != nil {
+		s.ep.lose(it, err)
+	}
+	if it.req != nil {
+		s.finish(it.req)
+	}
+	it.release()
+	return true
+}
+
+// move puts a message into the mailbox of its key's child, with the given value. After an error, the message is still the
+// parent's. If the child's mailbox is full, move reports the loss itself.
+func (cs *Children) move(it *item, key string, value any) error {
+	ep := cs.parent.ep
+	ep.mu.Lock()
+	c, err := cs.lockChildLocked(key)
+	if err != nil {
+		ep.mu.Unlock()
+		failureLogger(ep.k).Warn("a request was refused, because its server has too many children", "server", Label(ep.name), "err", err)
+		return err
+	}
+
+	lane := ep.box.laneOfRun()
+	moved := item{event: it.event, value: value, from: it.from, size: it.size}
+	if it.req != nil {
+		moved.req, err = ep.replaceLocked(it.req, c.ep)
+	}
+	ep.mu.Unlock()
+	if err != nil {
+		c.ep.mu.Unlock()
+		return err
+	}
+
+	// A drain of the node waits for another round, because the child may have had no work when the last one began.
+	c.ep.localCasts++
+	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil {
+		c.ep.watchLoad()
+	}
+
+	// The child's lock has been held since it was found, so the child has not begun to stop.
+	if _, err := c.ep.offerAndUnlock(lane, moved, nil); err != nil {
+		c.ep.reportLoss(&moved, err)
+		if moved.isCast() && !moved.isRemote() {
+			c.ep.logLostCasts(moved.event, err, 1)
+		}
+	}
+	return nil
+}
+
+// A callID identifies an open call by the means with which its caller cancels it.
+type callID struct {
+	remote transport.CallRef
+	local  *slot
+}
+
+// A forwarding links a call to the child's request that has replaced it.
+type forwarding struct {
+	from, to *request
+	order    uint64 // counts the forwarded calls of the family
+}
+
+func (r *request) id() callID {
+	if r.isRemote() {
+		return callID{remote: r.more.call}
+	}
+	return callID{local: r.slot}
+}
+
+// replaceLocked returns the request of child that replaces r. Both endpoints are locked.
+func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error) {
+	next := child.newRequest(r.kind)
+	next.more = r.more
+	if r.kind != ofCall {
+		return next, nil
+	}
+
+	caller := origin{up: r.up.Load()}
+	if r.more != nil {
+		caller.via = r.more.via
+	}
+	if caller.waits(child.addr) {
+		return nil, transport.ErrCallCycle
+	}
+	if !r.state.CompareAndSwap(pending, forwarded) {
+		return nil, r.why()
+	}
+
+	next.slot, next.isolated, next.budget = r.slot, r.isolated, r.budget
+	if r.deadline != 0 {
+		next.deadline = child.deadlines.fromTime(ep.deadlines.toTime(r.deadline))
+	}
+	next.up.Store(r.up.Swap(nil))
+	next.marks.Store(markForwarded)
+	ep.family.forwardings++
+	ep.family.forwarded[r.id()] = forwarding{from: r, to: next, order: ep.family.forwardings}
+	return next, nil
+}
+
+// replacementOf returns the open request that has replaced the call r, or nil.
+func (ep *endpoint) replacementOf(r *request) *request {
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	f := ep.family.forwarded[r.id()]
+	if f.from != r { // the call has ended, and another one may be using its slot
+		return nil
+	}
+	return f.to
+}
+
+// forgetForwarding removes the call r, which has ended, from the families of the servers that it has passed through.
+func (r *request) forgetForwarding() {
+	for c := r.ep.keyed; c != nil; c = c.set.parent.ep.keyed {
+		parent := c.set.parent.ep
+		parent.mu.Lock()
+		delete(parent.family.forwarded, r.id())
+		parent.mu.Unlock()
+	}
+}
+
+// findCall returns the child's request for a remote call, or nil. f may be nil.
+func (f *family) findCall(call transport.CallRef) *request {
+	if f == nil {
+		return nil
+	}
+	return f.forwarded[callID{remote: call}].to
+}
+
+// callsFrom returns the children's requests for the calls that arrived on a connection, oldest first. f may be nil.
+func (f *family) callsFrom(link transport.LinkID) (calls []*request) {
+	if f == nil {
+		return nil
+	}
+	var found []forwarding
+	for id, call := range f.forwarded {
+		if id.local == nil && id.remote.Link() == link {
+			found = append(found, call)
+		}
+	}
+
+	slices.SortFunc(found, func(a, b forwarding) int { return cmp.Compare(a.order, b.order) })
+	for _, call := range found {
+		calls = append(calls, call.to)
+	}
+	return calls
+}
