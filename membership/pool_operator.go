@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/hosts"
 )
@@ -38,7 +39,7 @@ func (d *operatorDrain) state() DrainState {
 
 // servedPools returns the pools that an operator's drain would take this node out of.
 func (c *Cluster) servedPools() []string {
-	if c.pools.ledger.Withdrawn() {
+	if c.pools.ledger.Withdrawn(time.Now()) {
 		return nil
 	}
 	return c.pools.ledger.Registered()

@@ -3,40 +3,94 @@ package membership
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
+	"iter"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
 )
 
-// Ring returns the ring of the pool's members, with the weights, zones and layout of [Cluster.Ring]. It
-// omits those that are down or stopped, and is empty on a node that is [Cluster.Out].
+// Ring returns the ring of the pool's members, with the weights, zones and layout of [Cluster.Ring]. It is the
+// ring by which this node routes the pool's requests. It omits the members that are down, stopped or drained, and
+// those that an operator's leave or removal is taking out of the cluster. It is empty on a node that has yet to join
+// its cluster, or whose [Cluster.CheckRouting] reports [ErrOut].
 //
-// Ring returns the same snapshot, without allocating, until the ring changes. To follow the changes,
-// wait on [Cluster.Updated], and compare the pointers.
+// A request can still reach another member than the owner in that member's ring: gossip takes time, and a
+// sender skips a member that it cannot reach. So a server must accept every key that it receives.
+//
+// Ring returns the same snapshot, without allocating, until the ring changes. See [Pool.RingChanges].
 func (p *Pool) Ring() *hashring.Snapshot {
 	r := &p.ring
-	if last := r.last.Load(); last != nil && last.of == p.c.view.Load() {
+	if last, v := r.last.Load(), p.c.view.Load(); last != nil && last.of == v && last.empty == p.hasNoRing(v) {
 		return last.ring
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v, old := p.c.view.Load(), new(view)
-	if last := r.last.Load(); last != nil && !last.late && last.of.settings == v.settings {
+	last, empty := r.last.Load(), p.hasNoRing(v)
+	if last != nil && !last.late && last.of.settings == v.settings && last.empty == empty {
 		old = last.of
 	} else {
 		r.ring, _ = hashring.New(ringOptions(v.settings)) // members validate the settings
 	}
 
-	err := r.ring.Update(func(tx *hashring.Tx) error { return p.change(tx, old, v) })
+	var err error
+	if !empty {
+		err = r.ring.Update(func(tx *hashring.Tx) error { return p.change(tx, old, v) })
+	}
 	if err != nil { // unexpected, as in ringCache.follow
 		p.c.log.Error("failed to apply membership change to the ring", "pool", p.name, "err", err)
 	}
-	next := &placed{of: v, ring: r.ring.Snapshot(), late: err != nil}
+
+	next := &placed{of: v, ring: r.ring.Snapshot(), late: err != nil, empty: empty}
 	r.last.Store(next)
 	return next.ring
+}
+
+// hasNoRing reports whether the node routes no request in the view v, because it does not know the pool's members.
+func (p *Pool) hasNoRing(v *view) bool { return v.out || p.c.lacksRingIn(v) }
+
+// RingChanges returns an iterator over the changes to [Pool.Ring] that occur after the call. It yields the ring
+// before and after each change, so that a server can flush and drop the keys that it no longer owns. Pass the two
+// snapshots to [hashring.Diff] to find the keys that moved.
+//
+// When this node is drained, or leaves the cluster, after does not contain it. A node that is out of the ring can
+// reach no store until its service stops, so it should keep its state until then.
+//
+// A slow consumer never blocks the node. Changes that it missed are coalesced into one, or into none if they
+// cancel out. Iteration stops when ctx ends, or when the node is closed and the last change has been yielded.
+// The iterator is not safe for concurrent use.
+func (p *Pool) RingChanges(ctx context.Context) iter.Seq2[*hashring.Snapshot, *hashring.Snapshot] {
+	last := p.Ring()
+	return func(yield func(before, after *hashring.Snapshot) bool) {
+		for closed := false; ctx.Err() == nil; {
+			updated := p.c.Updated() // first, so that a change after the next line is not missed
+			before, after := last, p.Ring()
+			last = after
+
+			// A node that joins takes its cluster's layout, and Diff needs the same layout on both sides.
+			switch {
+			case before.Len() == 0:
+				before = emptyLike(after)
+			case after.Len() == 0:
+				after = emptyLike(before)
+			}
+			changed := before != after && !before.Equal(after)
+			if changed && !yield(before, after) || closed {
+				return
+			}
+
+			select {
+			case <-updated:
+			case <-p.c.server.Done():
+				closed = true
+			case <-ctx.Done():
+			}
+		}
+	}
 }
 
 // change applies the differences between two views to tx. It decodes only the records that differ.
@@ -62,7 +116,8 @@ func (p *Pool) change(tx *hashring.Tx, old, v *view) (err error) {
 func (p *Pool) node(v *view, id string) (hashring.Node, bool) {
 	key := hostmeta.PoolPrefix + p.name
 	rec, heard := v.recs.Get(id)
-	if v.out || !heard || v.down(id) || !bytes.Contains(rec.Meta, []byte(key)) {
+	hasLeft := id == p.c.cfg.ID && v.hides != nil // its last ring may list it in the pool
+	if hasLeft || !heard || v.down(id) || !bytes.Contains(rec.Meta, []byte(key)) {
 		return hashring.Node{}, false
 	}
 	if meta, _ := unmarshalMeta(rec.Meta); meta[key] == "" { // undecodable metadata counts as none

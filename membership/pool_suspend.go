@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,10 +15,33 @@ const cmdSuspendPools = "suspend-pools"
 
 func (c *Cluster) handleSuspendPools(ctx context.Context, d time.Duration) (struct{}, error) {
 	c.pools.ledger.Suspend(time.Now().Add(d))
+	c.announceSuspension()
 	if d == 0 {
 		return struct{}{}, nil
 	}
+
+	time.AfterFunc(d, c.announceSuspension)
 	return struct{}{}, c.finishPools(ctx)
+}
+
+// announceSuspension announces that a suspension has begun or ended, so that [Pool.Ring] names the members that
+// grant permits. The gossip server must not call it.
+func (c *Cluster) announceSuspension() {
+	if len(c.pools.ledger.Registered()) == 0 {
+		return
+	}
+	if err := c.announcePools(); err != nil && !c.isClosed() { // the program may have filled the metadata meanwhile
+		c.log.Warn("failed to return to the pools after a departure", "err", err)
+	}
+}
+
+// endSuspension returns a node that has entered a ring to its pools. The departure that suspended them is over.
+func (g *gossip) endSuspension() {
+	wasSuspended := g.pools.ledger.IsSuspended(time.Now())
+	g.pools.ledger.Suspend(time.Time{})
+	if wasSuspended {
+		go g.announceSuspension()
+	}
 }
 
 // withPoolsDrained runs change, an operator's request that takes the members ids out of the ring, once their
@@ -27,35 +51,38 @@ func (c *Cluster) withPoolsDrained(ctx context.Context, ids []string, change fun
 	if deadline, ok := ctx.Deadline(); ok {
 		left = time.Until(deadline)
 	}
-	c.suspendPools(ctx, ids, left, left/2)
+	suspended := c.suspendPools(ctx, ids, left, left/2, c.hasPoolWork)
 
 	// A change that ran out of time may still take effect, so its suspensions are left to expire.
 	err := change()
 	if err != nil && ctx.Err() == nil {
-		c.suspendPools(ctx, ids, 0, left/4)
+		c.suspendPools(ctx, suspended, 0, left/4, func(context.Context, string) bool { return true })
 	}
 	return err
 }
 
-// suspendPools sends cmdSuspendPools to those of the members that need it.
-func (c *Cluster) suspendPools(ctx context.Context, ids []string, d, timeout time.Duration) {
+// suspendPools sends cmdSuspendPools to those of the members for which needs reports true, and returns their IDs.
+func (c *Cluster) suspendPools(ctx context.Context, ids []string, d, timeout time.Duration, needs func(context.Context, string) bool) []string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	sent := make([]string, len(ids))
 	var all sync.WaitGroup
-	for _, id := range ids {
+	for i, id := range ids {
 		all.Go(func() {
-			if !c.hasPoolWork(ctx, id) {
+			if !needs(ctx, id) {
 				return
 			}
+			sent[i] = id
 			if _, err := genserver.Call[struct{}](ctx, c.kernel, EndpointName+"@"+id, cmdSuspendPools, d); err != nil && d > 0 {
 				c.log.Warn("failed to drain the pools of a departing member", "member", id, "err", err)
 			}
 		})
 	}
 	all.Wait()
+	return slices.DeleteFunc(sent, func(id string) bool { return id == "" })
 }
 
-// hasPoolWork reports whether a member is in a pool, or is still finishing the work of an operator's drain.
+// hasPoolWork reports whether a member is in a pool, is suspended, or is still finishing the work of an operator's drain.
 func (c *Cluster) hasPoolWork(ctx context.Context, id string) bool {
 	m, _ := c.Member(id)
 	if len(m.Pools()) > 0 {

@@ -24,6 +24,9 @@ import (
 // flushTime exceeds the delay with which nodes save the changes that they have received.
 const flushTime = 6 * time.Second
 
+// stopTime limits the graceful stop of a node.
+const stopTime = time.Minute
+
 // A StartFunc starts a server of the program under test on a node. It is called each
 // time a node starts or restarts.
 type StartFunc = func(*membership.Cluster) (*genserver.Server, error)
@@ -53,13 +56,15 @@ type Config struct {
 // A Cluster is a set of nodes and the in-memory network between them. Call its methods
 // only from the test's goroutine. The nodes themselves are safe for concurrent use.
 type Cluster struct {
-	t       testing.TB
-	config  Config
-	starts  []StartFunc
-	cookie  string
-	network *transporttest.Network
-	nodes   []*node // in the order in which they were added
-	sides   int     // the number of sides that Partition has created
+	t        testing.TB
+	config   Config
+	starts   []StartFunc
+	cookie   string
+	network  *transporttest.Network
+	nodes    []*node           // in the order in which they were added
+	sides    int               // the number of sides that Partition has created
+	ended    chan struct{}     // closed by the test's cleanup; the OnStop functions of killed servers wait for that
+	cleanups []<-chan struct{} // each is closed when those functions of one server have returned
 
 	mu    sync.Mutex
 	addrs map[string]string // of the members, by ID; the seeds of clients
@@ -96,7 +101,7 @@ func (c Config) New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 		c.Seed = 1
 	}
 	all := &Cluster{t: t, config: c, starts: servers, cookie: transport.NewCookie(), network: transporttest.New(c.Seed)}
-	all.addrs = make(map[string]string)
+	all.addrs, all.ended = make(map[string]string), make(chan struct{})
 	t.TempDir() // registers the removal of the directories, so that it runs after all.end
 	t.Cleanup(all.end)
 	for i := range n {
@@ -140,7 +145,22 @@ func (c *Cluster) end() {
 	}
 	c.kill(c.nodes)
 	c.network.Close()
+	c.cleanUpServers()
 	synctest.Wait() // for handlers that still write to a disk: the directories are removed next
+}
+
+// cleanUpServers runs the OnStop functions of the killed servers. It waits for them, because the fake clock stops with
+// the test, and a function that sleeps would then never return.
+func (c *Cluster) cleanUpServers() {
+	close(c.ended)
+	timeout := time.After(stopTime)
+	for _, cleaned := range c.cleanups {
+		select {
+		case <-cleaned:
+		case <-timeout:
+			return
+		}
+	}
 }
 
 // Network returns the in-memory network, for injecting other kinds of faults. Its host
@@ -275,6 +295,10 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 // Kill crashes the given nodes simultaneously, like kill -9: their peers see the
 // connections break. Each node's disk is preserved for [Cluster.Restart].
 //
+// Every server of the node ends, whoever has started it. Its OnStop functions run only in the test's cleanup, so they
+// can save nothing that the test sees. Use [Cluster.Stop] to run them. A running handler has its context canceled,
+// and the program's own goroutines keep running unless they watch the context of their server.
+//
 // The disk is copied file by file, possibly while the node is still writing. If several
 // files must be consistent with each other, call [synctest.Wait] first.
 //
@@ -302,15 +326,66 @@ func (c *Cluster) kill(nodes []*node) {
 		c.network.Kill(n.id)
 	}
 	for _, n := range nodes {
-		for _, s := range n.servers {
-			s.Kill()
-		}
 		if n.live != nil {
+			c.killServers(n.live.Kernel())
 			n.live.Kernel().Abort()
+			c.killServers(n.live.Kernel()) // any that has started meanwhile; an aborted kernel starts none
 			n.live.Close()
 		}
 		n.live, n.servers = nil, nil
 	}
+}
+
+// An abandonable is the service that package genserver registers for a GenServer. That package documents the method.
+type abandonable interface {
+	Abandon(release <-chan struct{}) (kill func() (cleaned <-chan struct{}))
+}
+
+// killServers kills the servers of a kernel, except those that the node needs in order to close.
+func (c *Cluster) killServers(k *transport.Kernel) {
+	var kills []func() <-chan struct{}
+	for _, name := range k.Names() {
+		service, _ := k.Lookup(name)
+		if server, ok := service.(abandonable); ok && name != "gossip" && name != membership.EndpointName {
+			kills = append(kills, server.Abandon(c.ended))
+		}
+	}
+	for _, kill := range kills {
+		c.cleanups = append(c.cleanups, kill())
+	}
+}
+
+// Stop shuts the given nodes down gracefully, one after the other, as a program does on SIGTERM. Each node leaves its
+// pools, stops the servers of the [StartFunc] values in reverse order, and closes. Those servers handle their queued
+// messages and run their OnStop functions. Any other server ends as with [Cluster.Kill].
+//
+// The node stays in the ring, and [Cluster.Restart] starts it again. Stop fails the test if a node is not running, or
+// takes more than a minute.
+func (c *Cluster) Stop(ids ...string) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.Node(id)
+		n := c.find(id)
+		if err := n.stop(); err != nil {
+			c.t.Fatalf("clustertest: stop %s: %v", id, err)
+		}
+		c.kill([]*node{n})
+	}
+}
+
+func (n *node) stop() error {
+	ctx, cancel := context.WithTimeout(context.Background(), stopTime)
+	defer cancel()
+
+	var errs []error
+	self, _ := n.live.Member(n.live.ID())
+	for _, pool := range self.Pools() {
+		errs = append(errs, n.live.Pool(pool).Drain(ctx))
+	}
+	for _, s := range slices.Backward(n.servers) {
+		errs = append(errs, s.Stop(ctx))
+	}
+	return errors.Join(append(errs, n.live.Close())...)
 }
 
 // copyDisk moves a node to a copy of its disk, which the dying process cannot modify.
@@ -331,7 +406,7 @@ func (c *Cluster) copyDisk(n *node) {
 	}
 }
 
-// Restart starts a killed or closed node again, from the state on its disk. If the node
+// Restart starts a killed, stopped or closed node again, from the state on its disk. If the node
 // is still running, Restart kills it first.
 func (c *Cluster) Restart(id string) *membership.Cluster {
 	c.t.Helper()

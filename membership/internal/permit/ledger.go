@@ -81,11 +81,19 @@ func (l *Ledger) Close() {
 	l.closed = true
 }
 
-// Withdrawn reports whether SetDrained or Close is in effect, so that the member must announce no pool.
-func (l *Ledger) Withdrawn() bool {
+// Withdrawn reports whether SetDrained, Suspend or Close is in effect. The member then grants no permit, so it must
+// announce no pool.
+func (l *Ledger) Withdrawn(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.drained || l.closed
+	return l.refusesLocked(now)
+}
+
+// IsSuspended reports whether Suspend keeps the member out of a pool.
+func (l *Ledger) IsSuspended(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pools) > 0 && now.Before(l.suspended)
 }
 
 // Offered returns the sorted pools for which the member grants permits.
