@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated"
+	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+func startBoards(node *membership.Cluster) (*genserver.Server, error) {
+	s, err := genserver.Start(node.Kernel(), Add.Server, initBoards)
+	if err != nil {
+		return nil, err
+	}
+	return s, node.Pool(Add.Server).Register(context.Background())
+}
+
+// add records a score through n1.
+func add(t *testing.T, c *replicatedtest.Cluster, board, player string, score int) {
+	t.Helper()
+	if _, err := c.Node("n1").Pool(Add.Server).Call(t.Context(), Add, board, AddRequest{board, player, score}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// boardOf returns a board that the given node owns.
+func boardOf(c *replicatedtest.Cluster, id string) string {
+	for i := 0; ; i++ {
+		if owner, _ := c.Node("n1").Pool(Add.Server).Ring().Owner(fmt.Sprint(i)); owner == id {
+			return fmt.Sprint(i)
+		}
+	}
+}
+
+func wantStored(t *testing.T, c *replicatedtest.Cluster, board string, want scores) {
+	t.Helper()
+	got, _, err := database{store: replicated.NewClient(c.Node("n1"), "kv")}.load(t.Context(), board)
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("the store has %v, %v, want %v", got, err, want)
+	}
+}
+
+func childrenOn(c *replicatedtest.Cluster, id string) int {
+	stats, _ := genserver.StatsOf(c.Node(id).Kernel(), Add.Server)
+	return stats.Children
+}
+
+func TestStopSavesEveryScore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		board := boardOf(c, "n2")
+		add(t, c, board, "ada", 42)
+		c.Stop("n2")
+		wantStored(t, c, board, scores{"ada": 42})
+	})
+}
+
+func TestCrashLosesOnlyTheScoresSinceTheLastFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		board := boardOf(c, "n2")
+		add(t, c, board, "ada", 42)
+		time.Sleep(1500 * time.Millisecond)
+		add(t, c, board, "bob", 7)
+		c.Kill("n2")
+		c.WaitAgree()
+		wantStored(t, c, board, scores{"ada": 42})
+	})
+}
+
+func TestChildEndsWhenItsBoardMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		board := boardOf(c, "n2")
+		add(t, c, board, "ada", 42)
+		if err := c.Node("n2").Pool(Add.Server).Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		add(t, c, board, "bob", 7)
+
+		time.Sleep(3 * time.Second)
+		wantStored(t, c, board, scores{"ada": 42, "bob": 7})
+		if n := childrenOn(c, "n2"); n != 0 {
+			t.Errorf("the former owner has %d children", n)
+		}
+	})
+}
+
+// The outage lasts longer than the idle time of a child.
+func TestScoresOutlastAnOutageOfTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		board := boardOf(c, "n2")
+		add(t, c, board, "ada", 42)
+		c.Kill("n1", "n3")
+		time.Sleep(3 * time.Minute)
+
+		c.Restart("n1")
+		c.Restart("n3")
+		c.WaitSettled()
+		time.Sleep(10 * time.Second)
+		wantStored(t, c, board, scores{"ada": 42})
+	})
+}

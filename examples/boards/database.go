@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/replicated"
+)
+
+// scores holds the best score of each player of a board.
+type scores map[string]int
+
+// merge keeps the higher score of each player. The order of merges does not matter, and neither does a repetition.
+func (s scores) merge(other scores) {
+	for player, score := range other {
+		s[player] = max(s[player], score)
+	}
+}
+
+// A database keeps each board under one key of a replicated store.
+type database struct {
+	node  *membership.Cluster
+	store *replicated.Store
+}
+
+// load returns the stored scores of a board. Two nodes that have saved it at once leave siblings, which load merges.
+func (db database) load(ctx context.Context, board string) (scores, replicated.Version, error) {
+	values, version, err := db.store.Get(ctx, "boards/"+board)
+	if err != nil {
+		return nil, version, err
+	}
+
+	all := make(scores)
+	for _, value := range values {
+		var sibling scores
+		if err := json.Unmarshal(value, &sibling); err != nil {
+			return nil, version, fmt.Errorf("board %q: %w", board, err)
+		}
+		all.merge(sibling)
+	}
+	return all, version, nil
+}
+
+// save merges batch into the stored scores. It is safe to repeat.
+func (db database) save(ctx context.Context, board string, batch scores) error {
+	all, version, err := db.load(ctx, board)
+	if err != nil {
+		return err
+	}
+	all.merge(batch)
+
+	value, err := json.Marshal(all)
+	if err != nil {
+		return err
+	}
+	_, err = db.store.Put(ctx, "boards/"+board, version, value)
+	return err
+}
+
+// saveFinally saves the scores of a child that has ended. No timer will try again, so it retries until the node closes.
+func (db database) saveFinally(board string, batch scores) {
+	err := db.save(context.Background(), board, batch)
+	for errors.Is(err, replicated.ErrUnavailable) && db.pause(time.Second) {
+		err = db.save(context.Background(), board, batch)
+	}
+	if err != nil {
+		log.Printf("the last scores of board %q are lost: %v", board, err)
+	}
+}
+
+// pause waits for d, and reports false if the node closes first.
+func (db database) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-db.node.Kernel().Done():
+		return false
+	}
+}
