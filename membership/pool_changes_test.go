@@ -27,7 +27,7 @@ func registerAll(t *testing.T, c *clustertest.Cluster) {
 		if err := n.Pool("work").Register(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 	}
 }
 

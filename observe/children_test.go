@@ -31,7 +31,7 @@ func TestChildrenCountUnderTheirParent(t *testing.T) {
 
 		collector := observe.NewCollector(n1)
 		for round := range 2 {
-			time.Sleep(2 * time.Minute)
+			<-time.After(2 * time.Minute)
 			for n := range 5 {
 				_, _ = enter.Call(t.Context(), n2.Kernel(), n1.ID(), n) // the first crashes its child
 			}

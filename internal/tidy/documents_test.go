@@ -318,8 +318,8 @@ func checkBlocks(repo *tree) []string {
 		if below(s.name, "examples/tutorials") {
 			tutorialFiles = append(tutorialFiles, s.text)
 		}
-		isStore := below(s.name, "examples/kv") && !s.test // its guide quotes the program itself
-		if isStore || s.test && strings.Contains(path.Base(s.name), "example") {
+		isQuoted := (below(s.name, "examples/kv") || below(s.name, "examples/boards")) && !s.test // their guides quote the programs
+		if isQuoted || s.test && strings.Contains(path.Base(s.name), "example") {
 			examples = append(examples, outdent(strings.Split(s.text, "\n")))
 		}
 	}

@@ -63,7 +63,7 @@ func (s *site) run(id, server string, init func(context.Context, *genserver.Serv
 
 	node := <-ready
 	s.must(node.Pool(server).Register(ctx))
-	time.Sleep(10 * time.Second)
+	<-time.After(10 * time.Second)
 	return node, stop
 }
 
@@ -96,7 +96,7 @@ func TestDepartedNodeRoutesByItsLastRingWhenItStops(t *testing.T) {
 		{"evict", func(ctx context.Context, s *site, a, worker *membership.Cluster) error {
 			s.network.Cut("worker", "a")
 			s.network.Cut("worker", "b")
-			time.Sleep(time.Minute)
+			<-time.After(time.Minute)
 			err := a.Evict(ctx, "worker")
 			s.network.Heal("worker", "a")
 			s.network.Heal("worker", "b")
@@ -132,7 +132,7 @@ func TestDepartedNodeRoutesByItsLastRingWhenItStops(t *testing.T) {
 				s.must(err)
 				s.must(stopB())
 				s.run("c", archive.Server, serveArchive)
-				time.Sleep(time.Minute)
+				<-time.After(time.Minute)
 				if err := flushAll(worker); !errors.Is(err, membership.ErrOut) {
 					t.Fatalf("before the stop, got %v, want ErrOut", err)
 				}

@@ -1,3 +1,5 @@
+//go:build unix
+
 package genserver_test
 
 import (
@@ -94,7 +96,9 @@ func startRooms(b *testing.B, k *transport.Kernel, keys, names []string) {
 
 // callInTurn times call with successive numbers, from the given number of goroutines for each CPU, or from one.
 func callInTurn(b *testing.B, callers int, call func(i int)) {
-	b.ReportAllocs()
+	before := cpuTime(b)
+	defer func() { b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N), "cpu-ns/call") }()
+
 	if callers == 0 {
 		for i := 0; b.Loop(); i++ {
 			call(i)

@@ -49,7 +49,7 @@ func newKeyedChild(cs *Children, key string) *keyedChild {
 	parent := cs.parent.ep
 	c := &keyedChild{set: cs, key: key, ep: newEndpoint(parent.k, childName(parent.name, key))}
 	c.ep.keyed = c
-	c.ep.box.neverBlocks = true
+	c.ep.box.setNeverBlocks()
 
 	// The endpoint is in use before it is registered, so it cannot wait for these.
 	c.ep.claims, c.ep.troubled, c.ep.kernelValues = parent.claims, parent.troubled, parent.kernelValues

@@ -20,7 +20,7 @@ func TestTransientChildStaysDownAfterAStopInItsBackoff(t *testing.T) {
 				var outage atomic.Bool
 				init := func(_ context.Context, s *genserver.Server) error {
 					if !first.CompareAndSwap(nil, s) && outage.Load() {
-						time.Sleep(3 * time.Second)
+						elapse(3 * time.Second)
 						return errors.New("the database is down")
 					}
 					genserver.Handle(s, "crash", func(context.Context, genserver.From, int) (int, error) { panic("as planned") })
