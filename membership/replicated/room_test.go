@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 )
 
@@ -50,7 +53,7 @@ func TestFullDiskDoesNotStopReclamation(t *testing.T) {
 	scenario(t, 3, func(c *cluster) {
 		c.setKeys("replaced", 1, "old")
 		c.fillUp("n3")
-		c.setKeys("replaced", 1, "a longer value")
+		c.ok(c.store("n2").Set(c.Context(), "replaced0", []byte("a longer value"))) // another actor leaves a tombstone
 		c.setKeys("kept", 5, "value")
 		c.setKeys("deleted", 5, "value")
 		c.clearKeys("deleted", 5)
@@ -100,22 +103,25 @@ func TestFullStoreFreesItsRoom(t *testing.T) {
 
 func TestDeletionsSucceedInTheCommitOfRefusedWrites(t *testing.T) {
 	scenarioWith(t, options{nodes: 1, copies: 1}, func(c *cluster) {
-		c.setKeys("old", 8, "1")
-		c.storages["n1"].inject(storageFaults{room: 1, writeDelay: 10 * time.Millisecond})
+		c.setKeys("old", 4, "1")
+		c.fillUp("n1")
+		m, data := c.store("n1").member.Load(), c.storages["n1"].image()
 
-		var requests sync.WaitGroup
-		for i := range 8 {
-			requests.Go(func() { _ = c.store("n1").Set(c.Context(), fmt.Sprint("new", i), make([]byte, 100)) })
+		// One batch of merges deletes the old keys, and adds large values.
+		var ops []disk.Operation
+		for i := range 4 {
+			old, added := []byte(c.storageKey(fmt.Sprint("old", i))), []byte(c.storageKey(fmt.Sprint("new", i)))
+			var r record.Record
+			c.ok(r.Merge(data.record(old)))
+			r[0].Value = make([]byte, 1000)
+			ops = append(ops, disk.Operation{Key: added, Record: r.Encode()})
+			r[0].Value = nil
+			ops = append(ops, disk.Operation{Key: old, Record: r.Encode()})
 		}
-		elapse(time.Second)
-		for i := range 8 {
-			requests.Go(func() { _ = c.store("n1").Clear(c.Context(), fmt.Sprint("old", i)) })
+		_, err := m.disk.Merge(m.view().FenceOf(m.disk.Stored().Self()), ops)
+		if keys := c.stats("n1").Keys; keys != 0 || !errors.Is(err, disk.ErrWriteFailed) {
+			t.Errorf("got %d keys and the error %v, want no keys and a failed write", keys, err)
 		}
-		elapse(time.Second)
-		if keys := c.stats("n1").Keys; keys != 0 {
-			t.Errorf("%d keys remain, want none", keys)
-		}
-		requests.Wait()
 	})
 }
 
