@@ -136,7 +136,7 @@ func (d *Disk) SaveMarks() error {
 			return nil
 		}
 
-		c := newCommit()
+		c := newCommit(0)
 		c.marks = &marks
 		return d.commit(c)
 	})
