@@ -17,8 +17,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -88,7 +86,7 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 // sendLeased makes one attempt. It returns with the member's answer, or once the lease has ended.
 func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) {
 	sent := time.Now()
-	lease, end := g.clocks.last(g.ref).grant(sent, l.end(), q.size())
+	lease, end := g.clocks.get(g.ref).grant(sent, l.end(), q.size())
 	q.Lease = &lease
 
 	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait.
@@ -99,7 +97,7 @@ func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) 
 	reply, err := g.call[keyReply](call, op, q)
 	switch {
 	case err == nil:
-		g.clocks.note(g.ref, reply.Clocks, time.Since(sent))
+		g.noteClocks(reply.Clocks, time.Since(sent))
 	case !answered(err) && !transport.NotDelivered(err):
 		time.Sleep(time.Until(end)) // the member may yet read the key
 	}
@@ -123,12 +121,6 @@ func (c delayedContext) Err() error {
 	}
 }
 
-// memberClocks holds what a caller knows of the clocks of each member. The zero value is ready to use.
-type memberClocks struct {
-	mu    sync.Mutex
-	byRef map[string]memberClock
-}
-
 // A memberClock is the last reading that a caller has received from a member.
 type memberClock struct {
 	reading   clockReading
@@ -136,29 +128,12 @@ type memberClock struct {
 	writeTime time.Duration // of the member's last write with a lease
 }
 
-func (all *memberClocks) last(ref string) memberClock {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return all.byRef[ref]
-}
-
-// note keeps the reading of a reply that has just arrived, if it has one. writeTime is 0 unless its request had a lease.
-func (all *memberClocks) note(ref string, reading *clockReading, writeTime time.Duration) {
-	if reading == nil {
-		return
+// noteClocks keeps the reading of a reply that has just arrived, if it has one. writeTime is 0 unless its request had a lease.
+func (g gateway) noteClocks(reading *clockReading, writeTime time.Duration) {
+	if reading != nil {
+		writeTime = cmp.Or(writeTime, g.clocks.get(g.ref).writeTime)
+		g.clocks.set(g.ref, memberClock{*reading, time.Now(), writeTime}, readingLifetime)
 	}
-	now := time.Now()
-	all.mu.Lock()
-	defer all.mu.Unlock()
-
-	last, known := all.byRef[ref]
-	if !known { // so that former members do not accumulate
-		maps.DeleteFunc(all.byRef, func(_ string, c memberClock) bool { return now.Sub(c.received) > readingLifetime })
-	}
-	if all.byRef == nil {
-		all.byRef = make(map[string]memberClock)
-	}
-	all.byRef[ref] = memberClock{*reading, now, cmp.Or(writeTime, last.writeTime)}
 }
 
 // grant returns the end of a lease for a write of size bytes that begins now, on the member's clocks and on the
