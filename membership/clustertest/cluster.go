@@ -18,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/nodelog"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/hook"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -336,17 +337,12 @@ func (c *Cluster) kill(nodes []*node) {
 	}
 }
 
-// An abandonable is the service that package genserver registers for a GenServer. That package documents the method.
-type abandonable interface {
-	Abandon(release <-chan struct{}) (kill func() (cleaned <-chan struct{}))
-}
-
 // killServers kills the servers of a kernel, except those that the node needs in order to close.
 func (c *Cluster) killServers(k *transport.Kernel) {
 	var kills []func() <-chan struct{}
 	for _, name := range k.Names() {
 		service, _ := k.Lookup(name)
-		if server, ok := service.(abandonable); ok && name != "gossip" && name != membership.EndpointName {
+		if server, ok := service.(hook.Server); ok && name != "gossip" && name != membership.EndpointName {
 			kills = append(kills, server.Abandon(c.ended))
 		}
 	}
