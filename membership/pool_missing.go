@@ -32,55 +32,55 @@ type missingReport struct {
 }
 
 // reportMissing tells a member that it has refused a request. It does not block.
-func (c *Cluster) reportMissing(member string, m missingServer) {
+func (t *poolTable) reportMissing(member string, m missingServer) {
 	if strings.HasPrefix(m.Server, "$") { // such servers start on demand
 		return
 	}
-	if member == c.cfg.ID {
-		c.noteMissing(m)
+	if member == t.c.cfg.ID {
+		t.noteMissing(m)
 		return
 	}
-	if !c.pools.reported.renew(time.Now(), missingReport{m, member}, missingInterval) {
+	if !t.reported.renew(time.Now(), missingReport{m, member}, missingInterval) {
 		return
 	}
 
 	// A call, because the loss of a cast would be logged.
 	report := genserver.Message{Ref: gossipName + "@" + member, Event: missingEvent, Value: m, Urgent: true}
-	go func() { _, _ = genserver.Do[struct{}](c.life, c.kernel, report) }()
+	go func() { _, _ = genserver.Do[struct{}](t.c.life, t.c.kernel, report) }()
 }
 
 // reportDroppedCasts calls reportMissing for the pools through which the casts of a Dropped event were sent.
-func (c *Cluster) reportDroppedCasts(e transport.Event) {
+func (t *poolTable) reportDroppedCasts(e transport.Event) {
 	if e.Reason != "no-server" {
 		return
 	}
-	for _, pool := range c.pools.wallet.PoolsOf(e.Node, e.Server) {
-		c.reportMissing(e.Node, missingServer{Pool: pool, Server: e.Server})
+	for _, pool := range t.wallet.PoolsOf(e.Node, e.Server) {
+		t.reportMissing(e.Node, missingServer{Pool: pool, Server: e.Server})
 	}
 }
 
-func (c *Cluster) handleMissing(_ context.Context, from genserver.From, m missingServer) (struct{}, error) {
+func (t *poolTable) handleMissing(_ context.Context, from genserver.From, m missingServer) (struct{}, error) {
 	if from.Role() != transport.RoleNode {
 		return struct{}{}, transport.ErrDenied
 	}
-	c.noteMissing(m)
+	t.noteMissing(m)
 	return struct{}{}, nil
 }
 
 // noteMissing records a report, unless it is mistaken: a handler may have returned the error of another server.
-func (c *Cluster) noteMissing(m missingServer) {
-	if c.stillMissing(m) {
-		c.pools.missing.renew(time.Now(), m, 0)
+func (t *poolTable) noteMissing(m missingServer) {
+	if t.stillMissing(m) {
+		t.missing.renew(time.Now(), m, 0)
 	}
 }
 
 // stillMissing reports whether the node is registered in the pool, and lacks the server.
-func (c *Cluster) stillMissing(m missingServer) bool {
-	_, running := c.kernel.Lookup(m.Server)
-	return !running && c.pools.ledger.IsRegistered(m.Pool)
+func (t *poolTable) stillMissing(m missingServer) bool {
+	_, running := t.c.kernel.Lookup(m.Server)
+	return !running && t.ledger.IsRegistered(m.Pool)
 }
 
 // missingServers returns the recent reports that still hold.
-func (c *Cluster) missingServers(now time.Time) []missingServer {
-	return slices.DeleteFunc(c.pools.missing.recent(now), func(m missingServer) bool { return !c.stillMissing(m) })
+func (t *poolTable) missingServers(now time.Time) []missingServer {
+	return slices.DeleteFunc(t.missing.recent(now), func(m missingServer) bool { return !t.stillMissing(m) })
 }

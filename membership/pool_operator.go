@@ -37,18 +37,18 @@ func (d *operatorDrain) state() DrainState {
 	return Draining
 }
 
-// servedPools returns the pools that an operator's drain would take this node out of.
-func (c *Cluster) servedPools() []string {
-	if c.pools.ledger.Withdrawn(time.Now()) {
+// served returns the pools that an operator's drain would take this node out of.
+func (t *poolTable) served() []string {
+	if t.ledger.Withdrawn(time.Now()) {
 		return nil
 	}
-	return c.pools.ledger.Registered()
+	return t.ledger.Registered()
 }
 
-// drainPools takes the node out of its pools until resumePools, and waits for the work that they have
+// drainAll takes the node out of its pools until resume, and waits for the work that they have
 // accepted. If ctx ends first, the drain continues.
-func (c *Cluster) drainPools(ctx context.Context) error {
-	run, err := c.beginPoolDrain()
+func (t *poolTable) drainAll(ctx context.Context) error {
+	run, err := t.beginDrain()
 	if run == nil || run.finished.Load() {
 		return err
 	}
@@ -57,7 +57,7 @@ func (c *Cluster) drainPools(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer context.AfterFunc(run.ctx, func() { cancel(context.Cause(run.ctx)) })()
-		err := c.finishPools(ctx)
+		err := t.finish(ctx)
 		if err == nil {
 			run.finished.Store(true)
 		}
@@ -70,29 +70,29 @@ func (c *Cluster) drainPools(ctx context.Context) error {
 	return nil
 }
 
-// beginPoolDrain returns the current drain, which it starts if necessary. A node without pools has nothing
+// beginDrain returns the current drain, which it starts if necessary. A node without pools has nothing
 // to finish, but needs a drain too, because it may register later.
-func (c *Cluster) beginPoolDrain() (*drainRun, error) {
-	d := &c.pools.drain
+func (t *poolTable) beginDrain() (*drainRun, error) {
+	d := &t.drain
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if run := d.current.Load(); run != nil {
 		return run, nil
 	}
 
-	if err := c.setPoolsDrained(true); err != nil {
+	if err := t.setDrained(true); err != nil {
 		return nil, err
 	}
 	run := new(drainRun)
-	run.finished.Store(len(c.pools.ledger.Registered()) == 0)
-	run.ctx, run.undo = context.WithCancelCause(c.life)
+	run.finished.Store(len(t.ledger.Registered()) == 0)
+	run.ctx, run.undo = context.WithCancelCause(t.c.life)
 	d.current.Store(run)
 	return run, nil
 }
 
-// resumePools undoes drainPools.
-func (c *Cluster) resumePools() error {
-	d := &c.pools.drain
+// resume undoes drainAll.
+func (t *poolTable) resume() error {
+	d := &t.drain
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	run := d.current.Load()
@@ -100,23 +100,23 @@ func (c *Cluster) resumePools() error {
 		return nil
 	}
 
-	if err := c.setPoolsDrained(false); err != nil {
+	if err := t.setDrained(false); err != nil {
 		return err
 	}
-	if len(c.pools.ledger.Registered()) > 0 {
-		c.log.Info("resuming the pools for an operator")
+	if len(t.ledger.Registered()) > 0 {
+		t.c.log.Info("resuming the pools for an operator")
 	}
 	run.undo(hosts.ErrResumed)
 	d.current.Store(nil)
 	return nil
 }
 
-// setPoolsDrained changes the ledger and the announcements together.
-func (c *Cluster) setPoolsDrained(drained bool) error {
-	c.pools.ledger.SetDrained(drained)
-	err := c.announcePools()
+// setDrained changes the ledger and the announcements together.
+func (t *poolTable) setDrained(drained bool) error {
+	t.ledger.SetDrained(drained)
+	err := t.announce()
 	if err != nil { // the program may have filled the metadata meanwhile
-		c.pools.ledger.SetDrained(!drained)
+		t.ledger.SetDrained(!drained)
 	}
 	return errors.Unwrap(err) // without the package's prefix
 }
