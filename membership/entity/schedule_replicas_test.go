@@ -190,7 +190,7 @@ func newReplicaSchedule(t *testing.T, seed uint64, network string) *replicaSched
 		s.network.Close()
 		elapse(3 * time.Minute) // lets the timers of the instances end
 		if t.Failed() {
-			t.Log(strings.Join(s.log, "\n"))
+			testenv.KeepHistory(t, strings.Join(s.log, "\n"))
 		}
 	})
 	return s

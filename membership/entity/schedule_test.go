@@ -240,7 +240,8 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("%s\nreplay: go test ./membership/entity -run SchedulesOfPlanned -schedule %d -queue %s -count 20", strings.Join(s.log, "\n"), seed, s.path)
+			replay := fmt.Sprintf("go test ./membership/entity -run SchedulesOfPlanned -schedule %d -queue %s -count 20", seed, s.path)
+			testenv.KeepHistory(t, strings.Join(s.log, "\n")+"\nreplay: "+replay)
 		}
 	})
 	return s

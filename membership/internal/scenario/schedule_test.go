@@ -56,7 +56,7 @@ func runSchedules(t *testing.T, unit string, count uint64, play func(*schedule, 
 			s := newSchedule(t, seed)
 			defer func() {
 				if t.Failed() {
-					t.Logf("it did: %s", strings.Join(s.did, "; "))
+					testenv.KeepHistory(t, "it did: "+strings.Join(s.did, "; "))
 				}
 			}()
 			bubble(t, clustertest.Config{Seed: seed, Node: s.configure}, 0, func(w *world) { play(s, w) }, s.start, serveID, s.startWorker)
