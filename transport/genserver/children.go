@@ -90,6 +90,8 @@ type family struct {
 //
 //	Add.On(s.Name()).Handle(s, add)
 //
+// If init runs for a minute, its context is canceled, and the start fails once it has returned.
+//
 // A child is stopped when it has had no request for the time idle, and has finished its requests. The messages of its
 // timers do not count as requests, and neither do the requests that their [Async] functions send to the child.
 // However, a timer's message that fails does count, so a child stays while it retries a failed flush. If idle is 0,
@@ -245,6 +247,21 @@ func (cs *Children) all() []*keyedChild {
 	defer ep.mu.Unlock()
 	members := slices.Collect(maps.Keys(ep.family.members))
 	return slices.DeleteFunc(members, func(c *keyedChild) bool { return c.set != cs })
+}
+
+// unregisteredChildren returns the endpoints of the server's children that do not hold their names. It returns none for
+// a server that is not a parent.
+func (ep *endpoint) unregisteredChildren() (found []*endpoint) {
+	cs := ep.children.Load()
+	if cs == nil {
+		return nil
+	}
+	for _, c := range cs.all() {
+		if local(ep.k, c.ep.name) != c.ep {
+			found = append(found, c.ep)
+		}
+	}
+	return found
 }
 
 // stopAll stops all children, and waits for them. It runs before the OnStop functions of the parent, which may close

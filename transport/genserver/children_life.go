@@ -26,6 +26,10 @@ import (
 // as long for the running handler of a child that was killed, or that has crashed in an Async function.
 const onStopTime = shutdownTime
 
+// initTime limits the init function of a child. No caller's deadline applies to that function, so one that hangs, as in a
+// query on a dead connection, would otherwise block its key for the life of the parent.
+const initTime = time.Minute
+
 // A keyedChild is one of [Children]. It has one endpoint, and an incarnation for each start.
 type keyedChild struct {
 	set  *Children
@@ -92,8 +96,21 @@ func (c *keyedChild) start() {
 		if !c.prepare() {
 			return transport.ErrStopped
 		}
-		return cs.init(ctx, s, c.key)
+		return c.runInit(ctx, s)
 	})
+}
+
+// runInit calls the program's init function, and cancels its context after initTime. It waits for the function in any
+// case, because the OnStop functions of a late one could overwrite the state of the key's next child.
+func (c *keyedChild) runInit(ctx context.Context, s *Server) error {
+	limit := time.AfterFunc(initTime, func() { s.root.finish(canceled, nil, nil) })
+	defer limit.Stop() // the function may panic
+
+	err := c.set.init(ctx, s, c.key)
+	if !limit.Stop() {
+		return fmt.Errorf("its init function exceeded the limit of %v", initTime)
+	}
+	return err
 }
 
 // prepare starts the idle time of a new incarnation. It reports false if the parent was killed while that was created.

@@ -20,7 +20,7 @@ import (
 
 // Route makes the parent pass each call or cast of m to the child of its key. Call it from the init function of the
 // parent. It checks m as [Method.Handle] does. Incoming interceptors and [Server.Observe] see such a request at the child,
-// and not at the parent.
+// and not at the parent. To let observers send m, call [Server.AllowObservers] on both the parent and the child.
 //
 // The function key returns the key of a request, which may be any string. It can run in several goroutines at once,
 // and more than once for a request, so it must depend only on the request. If it panics, only that request fails.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ type childSchedule struct {
 	keys, maxOnStop  int
 	inline, workers  bool
 	maxAsync         int
-	mayCrash         chan struct{} // holds a token, except during a crash of the parent and from its stop on
+	journal          journal // of the parent's node
 
 	mu       sync.Mutex
 	children *genserver.Children
@@ -74,14 +75,12 @@ func (x *childSchedule) run() {
 	r := rand.New(rand.NewPCG(x.seed, 1))
 	workers := genserver.NewWorkers()
 	defer workers.Close()
-	k := x.node("c", func(c *transport.Config) { c.EncodeLocal = r.IntN(4) == 0 })
+	k := x.node("c", func(c *transport.Config) { c.EncodeLocal, c.Logger = r.IntN(4) == 0, x.journal.logger() })
 	x.know("a", "c")
 
 	parent := genserver.Child{Name: enter.Server, Init: func(_ context.Context, s *genserver.Server) error { return x.initParent(s, workers) }}
 	top := start(x.world, k, "top", genserver.Supervise(genserver.Group{Intensity: 100, Children: []genserver.Child{parent}}))
 
-	x.mayCrash = make(chan struct{}, 1)
-	x.mayCrash <- struct{}{}
 	var all sync.WaitGroup
 	for sender := range 6 {
 		from := k
@@ -93,7 +92,10 @@ func (x *childSchedule) run() {
 	all.Go(func() { x.disturb(k) })
 
 	elapse(millis(r, 120))
-	<-x.mayCrash
+	if r.IntN(3) == 0 { // the stop begins just before the crash, or while the crashed parent stops its children
+		all.Go(func() { crashParent(k) })
+		elapse(millis(r, 3))
+	}
 	want(x.t, top.Stop(context.Background()), nil)
 	x.mu.Lock()
 	for key, live := range x.live {
@@ -241,27 +243,37 @@ func (x *childSchedule) disturb(k *transport.Kernel) {
 		x.mu.Unlock()
 		children.Stop(fmt.Sprint(r.IntN(x.keys)))
 		if x.seed%3 == 0 && r.IntN(5) == 0 {
-			x.crashParent(k)
+			crashParent(k)
 		}
 	}
 }
 
-// crashParent crashes the parent, unless its stop has begun. A supervisor that stops discards the queue of any
-// server that crashes meanwhile, or is still cleaning up after a crash.
-func (x *childSchedule) crashParent(k *transport.Kernel) {
-	select {
-	case <-x.mayCrash:
-		_, _ = genserver.Call[int](context.Background(), k, enter.Server, "crash", 0)
-		_, _ = genserver.Call[int](context.Background(), k, enter.Server, "await the restart", 0)
-		x.mayCrash <- struct{}{}
-	default:
+func crashParent(k *transport.Kernel) {
+	_, _ = genserver.Call[int](context.Background(), k, enter.Server, "crash", 0)
+}
+
+// loggedDrops returns the number of local casts that the parent's node has logged as dropped.
+func (x *childSchedule) loggedDrops() (total int) {
+	elapse(time.Minute) // the log sums up repeated warnings
+	for _, line := range x.journal.list() {
+		if !strings.Contains(line, "local casts were dropped") {
+			continue
+		}
+		var n int
+		_, count, _ := strings.Cut(line, " count=")
+		if _, err := fmt.Sscan(count, &n); err != nil {
+			x.t.Errorf("%q has no count", line)
+		}
+		total += n
 	}
+	return total
 }
 
 // check compares the ledger with the results that the senders have seen.
 func (x *childSchedule) check() {
-	// A remote cast that arrives after the stop has begun is reported to its sender.
-	reported := x.dropped("a", enter.Server)["no-server"]
+	// A remote cast that arrives after the stop has begun is reported to its sender. A supervisor that stops does not
+	// restart a crashed parent, so that parent's queued casts are reported too, or logged if they are local.
+	reported := x.dropped("a", enter.Server)["no-server"] + x.loggedDrops()
 
 	x.mu.Lock()
 	defer x.mu.Unlock()

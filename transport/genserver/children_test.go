@@ -472,3 +472,66 @@ func TestNewChildrenRejectsInvalidArguments(t *testing.T) {
 		})
 	}
 }
+
+// A supervisor that stops does not restart a parent that is still stopping its children after a crash.
+func TestStopReportsTheQueueOfACrashedParent(t *testing.T) {
+	withJournal(t, func(p *place, j *journal) {
+		b := &bank{save: time.Second}
+		parent := genserver.Child{Name: "accounts", Init: func(ctx context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "crash", func(context.Context, genserver.From, int) (int, error) { panic("as planned") })
+			return b.init(ctx, s)
+		}}
+		top := p.start("top", genserver.Supervise(genserver.Group{Children: []genserver.Child{parent}}))
+		p.wantSum(deposit{Key: "ada", N: 1}, 1)
+		_, err := call[int](p, "accounts", "crash", 0)
+		want(p.t, err, transport.ErrCrashed)
+
+		results := make(chan error, 2)
+		for _, from := range []*place{p, {p.world, p.there, p.there}} {
+			from.castDeposit(deposit{Key: "ada", N: 10})
+			go func() {
+				_, err := from.deposit(deposit{Key: "ada", N: 100})
+				results <- err
+			}()
+		}
+		settle()
+		want(p.t, top.Stop(context.Background()), nil)
+
+		want(p.t, <-results, transport.ErrNoServer)
+		want(p.t, <-results, transport.ErrNoServer)
+		j.want(p.t, 1, "local casts were dropped", "server=accounts", "count=1")
+		j.want(p.t, 1, "queued casts of other nodes were discarded", "server=accounts", "count=1")
+		if got := p.dropped("a", "accounts"); got["no-server"] != 1 || b.total() != 1 {
+			p.t.Errorf("the sender was told of %v, and the total is %d, want one cast and 1", got, b.total())
+		}
+	})
+}
+
+// The first init function of the key waits like a query on a dead connection.
+func TestInitThatHangsDoesNotBlockItsKeyForever(t *testing.T) {
+	withJournal(t, func(p *place, j *journal) {
+		b := new(bank)
+		var hasHung atomic.Bool
+		parent := p.start("accounts", func(_ context.Context, s *genserver.Server) error {
+			children := genserver.NewChildren(s, 0, func(ctx context.Context, s *genserver.Server, key string) error {
+				if !hasHung.Swap(true) {
+					<-ctx.Done()
+					return ctx.Err()
+				}
+				return b.account(ctx, s, key)
+			})
+			children.Route(depositTo, func(d deposit) string { return d.Key })
+			return nil
+		})
+		_, err := p.deposit(deposit{Key: "ada", N: 10})
+		want(p.t, err, transport.ErrTimeout)
+
+		elapse(time.Minute)
+		p.wantSum(deposit{Key: "ada", N: 1}, 1)
+		j.want(p.t, 1, "child failed to start", "exceeded the limit of 1m0s")
+
+		elapse(time.Hour) // the limit does not apply to a child that has started
+		p.wantSum(deposit{Key: "ada", N: 1, Work: time.Second}, 2)
+		want(p.t, parent.Stop(context.Background()), nil)
+	})
+}

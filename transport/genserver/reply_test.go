@@ -67,3 +67,22 @@ func TestMethodReply(t *testing.T) {
 		}
 	})
 }
+
+// The compiler compares the two types only if the handler returns the results of Async directly.
+func TestAsyncReplyMustHaveTheTypeOfItsMethod(t *testing.T) {
+	type bag struct{ Items []string }
+	type sword struct{ Name string }
+
+	everywhere(t, func(p *place) {
+		open := genserver.Method[int, bag]{Server: "chest", Name: "open"}
+		p.start(open.Server, func(_ context.Context, s *genserver.Server) error {
+			open.Handle(s, func(ctx context.Context, from genserver.From, _ int) (bag, error) {
+				_, later := genserver.Async(ctx, from, func(context.Context) (sword, error) { return sword{"old"}, nil })
+				return bag{}, later
+			})
+			return nil
+		})
+		_, err := open.Call(context.Background(), p.here, p.there.ID(), 0)
+		want(p.t, err, genserver.ErrBadReply)
+	})
+}
