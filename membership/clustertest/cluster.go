@@ -16,6 +16,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/internal/nodelog"
+	"github.com/clusterluck/clusterluck/membership/internal/prestart"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/hook"
@@ -81,6 +82,7 @@ type node struct {
 	minimum int // its Config.MinMembers
 	process *process
 	live    *membership.Cluster
+	steps   prestart.Shutdown // of live
 	servers []*genserver.Server
 }
 
@@ -273,7 +275,8 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 		n.foreign = config.Dir
 	}
 	var err error
-	if n.live, err = membership.Start(context.Background(), config); err != nil {
+	ctx := prestart.NewContext(context.Background(), 0, func(_ *transport.Kernel, steps prestart.Shutdown) { n.steps = steps })
+	if n.live, err = membership.Start(ctx, config); err != nil {
 		n.live = nil
 		c.t.Fatalf("clustertest: start %s: %v", n.id, err)
 	}
@@ -355,7 +358,10 @@ func (c *Cluster) killServers(k *transport.Kernel) {
 // pools, stops the servers of the [StartFunc] values in reverse order, and closes. Those servers handle their queued
 // messages and run their OnStop functions. Any other server ends as with [Cluster.Kill].
 //
-// The node stays in the ring, and [Cluster.Restart] starts it again. Stop fails the test if a node is not running, or
+// As in service.Run, a node that has left or was removed routes by its last ring meanwhile. Stop drains no entity host,
+// so that requires the node's hosts to have drained.
+//
+// A member stays in the ring, and [Cluster.Restart] starts it again. Stop fails the test if a node is not running, or
 // takes more than a minute.
 func (c *Cluster) Stop(ids ...string) {
 	c.t.Helper()
@@ -372,6 +378,12 @@ func (c *Cluster) Stop(ids ...string) {
 func (n *node) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTime)
 	defer cancel()
+
+	// The last ring lists the node's entity hosts. One that has not drained would activate entities that have moved.
+	ownsEntities := slices.ContainsFunc(n.live.Entities(), func(host membership.EntityStats) bool { return !host.Draining })
+	if !ownsEntities {
+		n.steps.KeepLastRing()
+	}
 
 	var errs []error
 	self, _ := n.live.Member(n.live.ID())

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -90,5 +91,27 @@ func TestStopLeavesThePoolsAtOnce(t *testing.T) {
 		}
 		c.Restart("n2")
 		c.WaitAgree()
+	})
+}
+
+func TestStopOfANodeThatHasLeftRoutesByItsLastRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tick := genserver.Method[int, int64]{Server: "pulse", Name: "tick"}
+		flushed := errors.New("OnStop has not run")
+		c := clustertest.New(t, 2, func(node *membership.Cluster) (*genserver.Server, error) {
+			s, err := genserver.Start(node.Kernel(), tick.Server, new(pulse).init)
+			if err == nil && node.ID() == "n2" {
+				s.OnStop(func(error) { _, flushed = node.Pool("work").Call(context.Background(), tick, "key", 0) })
+			}
+			return s, errors.Join(err, node.Pool("work").Register(context.Background()))
+		})
+		if _, err := c.Node("n2").Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(time.Minute)
+		if c.Stop("n2"); flushed != nil {
+			t.Error(flushed)
+		}
 	})
 }
