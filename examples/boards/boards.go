@@ -29,9 +29,8 @@ func initBoards(ctx context.Context, s *genserver.Server) error {
 	boards := genserver.NewChildren(s, time.Minute, db.initBoard)
 	boards.Route(Add, func(r AddRequest) string { return r.Board })
 
-	changes := node.Pool(Add.Server).RingChanges(ctx)
 	go func() {
-		for _, ring := range changes {
+		for _, ring := range node.Pool(Add.Server).RingChanges(ctx) {
 			for _, board := range boards.Keys() {
 				// A node that is out reaches no store until it stops, so it keeps its boards.
 				if owner, _ := ring.Owner(board); owner != node.ID() && !node.Out() {
@@ -54,8 +53,7 @@ func (db database) initBoard(ctx context.Context, s *genserver.Server, board str
 
 	Add.On(s.Name()).Handle(s, func(_ context.Context, _ genserver.From, r AddRequest) (int, error) {
 		added++
-		best[r.Player] = max(best[r.Player], r.Score)
-		return best[r.Player], nil
+		return best.record(r.Player, r.Score), nil
 	})
 	flush.On(s.Name()).Handle(s, func(ctx context.Context, from genserver.From, _ struct{}) (struct{}, error) {
 		if saved.Load() == added {

@@ -15,10 +15,16 @@ import (
 // scores holds the best score of each player of a board.
 type scores map[string]int
 
+// record adds one result, and returns the best score of its player.
+func (s scores) record(player string, score int) int {
+	s[player] = max(s[player], score)
+	return s[player]
+}
+
 // merge keeps the higher score of each player. The order of merges does not matter, and neither does a repetition.
 func (s scores) merge(other scores) {
 	for player, score := range other {
-		s[player] = max(s[player], score)
+		s.record(player, score)
 	}
 }
 
