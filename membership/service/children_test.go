@@ -46,3 +46,45 @@ func TestStopFinishesTheWorkOfAChildThatWaitsForItsPredecessor(t *testing.T) {
 		}
 	})
 }
+
+// A goroutine keeps casting four times as fast as one child works. The child of the other key has no queue.
+func TestStopRefusesTheCastsThatAChildWouldNotFinish(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		const work = 100 * time.Millisecond
+		visit := genserver.Method[string, int64]{Server: "rooms", Name: "visit"}
+		var visits atomic.Int64
+		room := func(_ context.Context, s *genserver.Server, key string) error {
+			visit.On(s.Name()).Handle(s, func(context.Context, genserver.From, string) (int64, error) {
+				if key == "busy" {
+					<-time.After(work)
+				}
+				return visits.Add(1), nil
+			})
+			return nil
+		}
+
+		node, stop := newSite(t).start("a", visit.Server, func(_ context.Context, parent *genserver.Server) error {
+			genserver.NewChildren(parent, 0, room).Route(visit, func(key string) string { return key })
+			return nil
+		})
+		stopped := make(chan error, 1)
+		time.AfterFunc(time.Second, func() { stopped <- stop() })
+
+		var accepted int64
+		refusals := make(map[string]int)
+		for len(stopped) == 0 {
+			for _, key := range []string{"busy", "quiet"} {
+				if visit.Cast(t.Context(), node.Kernel(), "a", key) == nil {
+					accepted++
+				} else {
+					refusals[key]++
+				}
+			}
+			<-time.After(work / 4)
+		}
+
+		if err := <-stopped; err != nil || visits.Load() != accepted || refusals["quiet"] >= refusals["busy"] {
+			t.Errorf("Run returned %v after %d of %d visits, with the refusals %v", err, visits.Load(), accepted, refusals)
+		}
+	})
+}

@@ -43,6 +43,14 @@ func (s *site) Write(line []byte) (int, error) {
 
 // run starts a service with one server, in the pool of that name.
 func (s *site) run(id, server string, init func(context.Context, *genserver.Server) error) (_ *membership.Cluster, stop func() error) {
+	node, stop := s.start(id, server, init)
+	s.must(node.Pool(server).Register(context.Background()))
+	<-time.After(10 * time.Second)
+	return node, stop
+}
+
+// start starts a service with one server, in no pool.
+func (s *site) start(id, server string, init func(context.Context, *genserver.Server) error) (_ *membership.Cluster, stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, result := make(chan *membership.Cluster, 1), make(chan error, 1)
 	config := service.Config{
@@ -61,10 +69,7 @@ func (s *site) run(id, server string, init func(context.Context, *genserver.Serv
 	})
 	s.t.Cleanup(func() { _ = stop() })
 
-	node := <-ready
-	s.must(node.Pool(server).Register(ctx))
-	<-time.After(10 * time.Second)
-	return node, stop
+	return <-ready, stop
 }
 
 func (s *site) must(err error) {
