@@ -54,7 +54,7 @@ func formatOf[V any]() *valueFormat {
 	if part := check.lossyPart(t); part != "" {
 		format.err = fmt.Errorf("vectorclock: Siblings[%v] cannot use JSON for its values, because of %s: use a SiblingsCodec: %w", t, part, errors.ErrUnsupported)
 	}
-	if check.definesZero {
+	if check.needsZeros {
 		format.binaryOptions = valueOptions
 	}
 	valueFormats.Store(t, format)
@@ -65,9 +65,13 @@ func formatOf[V any]() *valueFormat {
 type typeCheck struct {
 	seen map[reflect.Type]bool
 
-	// definesZero is set if some field has an IsZero method. Package json would omit that field whenever the method
-	// returns true, and so drop the currency of an amount of 0, for example.
-	definesZero bool
+	// needsZeros is set if a value could change when its zero fields are omitted. There are two causes:
+	//
+	//   - A field has an IsZero method. Package json would omit the field whenever the method returns true, and so
+	//     drop the currency of an amount of 0, for example.
+	//   - A type has a MarshalJSONTo method, which inherits the options. Its unmarshaler may replace an omitted field
+	//     by a default.
+	needsZeros bool
 }
 
 // lossyPart describes the first part of t that JSON would not restore, or returns "". It does not look for
@@ -81,7 +85,12 @@ func (c *typeCheck) lossyPart(t reflect.Type) string {
 	switch marshals, unmarshals := methodsOf(t); {
 	case marshals && !unmarshals:
 		return fmt.Sprintf("%v, which has a marshaler but no unmarshaler", t)
+	case unmarshals && !marshals:
+		return fmt.Sprintf("%v, which has an unmarshaler but no marshaler", t)
+	case t.PkgPath() == "math/big" && t.Name() == "Float": // by name, so that programs need not link that package
+		return "big.Float, whose text omits its precision"
 	case marshals:
+		c.needsZeros = c.needsZeros || implements[json.MarshalerTo](t)
 		return promotedMarshaler(t)
 	}
 
@@ -136,7 +145,7 @@ func (c *typeCheck) lossyField(t reflect.Type, names map[string]bool) string {
 
 		hasIsZero := implements[interface{ IsZero() bool }](f.Type)
 		if hasIsZero && f.Type != reflect.TypeFor[time.Time]() {
-			c.definesZero = true
+			c.needsZeros = true
 		}
 		if part := c.lossyPart(f.Type); part != "" {
 			return part
