@@ -18,6 +18,11 @@ const (
 
 	// strayControls is the number of control characters that any text may have.
 	strayControls = 3
+
+	// A file starts with a binary header if its first headerSize bytes have more than headerControls control characters.
+	// A key that Java has serialized has up to four.
+	headerSize     = 16
+	headerControls = 4
 )
 
 // RefuseBinary returns an error if the data that starts with head is compressed or binary, which
@@ -28,15 +33,40 @@ func RefuseBinary(head []byte) error {
 		return fmt.Errorf("the input is compressed with %s; decompress it first", format)
 	}
 
-	// A tenth of random bytes are control characters. One block with half as many decides, because a document or an
-	// archive has its binary parts among plain text.
-	for block := range slices.Chunk(head[:min(len(head), HeadSize)], blockSize) {
-		separatedText := bytes.IndexByte(block, 0) < 0 && utf8.Valid(trimPartialRunes(block)) // its fields may end in controls
-		if controls(block) > strayControls+min(len(head), blockSize)/20 && !separatedText {
-			return errors.New("the input is binary data, or UTF-16 without a byte order mark; export it as UTF-8 text")
+	// An archive may hold nothing but plain text after its header.
+	sample, header := head[:min(len(head), HeadSize)], head[:min(len(head), headerSize)]
+	if controls(header) > headerControls && isBinary(header) {
+		return errBinary
+	}
+
+	// One block decides, because a document has its binary parts among plain text.
+	for block := range slices.Chunk(sample, blockSize) {
+		if controls(block) > strayControls && binaryBytes(block) > min(len(sample), blockSize)/2 {
+			return errBinary
 		}
 	}
 	return nil
+}
+
+var errBinary = errors.New("the input is binary data, or UTF-16 without a byte order mark; export it as UTF-8 text")
+
+// binaryBytes returns the total length of the binary lines in a block.
+func binaryBytes(block []byte) (n int) {
+	for line := range bytes.Lines(block) {
+		if isBinary(line) {
+			n += len(line)
+		}
+	}
+	return n
+}
+
+// isBinary reports whether b has more than stray control characters, and is not UTF-8 text whose fields they separate.
+// A tenth of random bytes are control characters, so half as many suffice in a short line.
+func isBinary(b []byte) bool {
+	if controls(b) <= min(strayControls, len(b)/20) {
+		return false
+	}
+	return bytes.IndexByte(b, 0) >= 0 || !utf8.Valid(trimPartialRunes(b))
 }
 
 // controls counts the control characters that text does not contain.
@@ -49,7 +79,7 @@ func controls(b []byte) (n int) {
 	return n
 }
 
-// trimPartialRunes removes the non-ASCII bytes at both ends of a block, where a character may have been cut.
+// trimPartialRunes removes the non-ASCII bytes at both ends of b, where a character may have been cut.
 func trimPartialRunes(b []byte) []byte {
 	return bytes.TrimFunc(b, func(r rune) bool { return r >= utf8.RuneSelf })
 }
