@@ -264,6 +264,8 @@ func (c *callTable) expire() {
 		server string
 	}
 	var late []lateCall
+
+	// One scan fails the late calls, and finds the earliest deadline of the others.
 	c.mu.Lock()
 	c.next = time.Time{}
 	var next time.Time
@@ -277,6 +279,7 @@ func (c *callTable) expire() {
 			next = p.deadline
 		}
 	}
+
 	if !next.IsZero() && c.err == nil {
 		if pause := now.Add(time.Duration(len(c.slots)) * scanPause); next.Before(pause) {
 			next = pause
@@ -284,6 +287,8 @@ func (c *callTable) expire() {
 		c.arm(next)
 	}
 	c.mu.Unlock()
+
+	// The outbox is never used with c locked, so the CANCEL frames are sent afterward.
 	for _, l := range late {
 		c.out.sendCancel(l.corr, l.server)
 	}

@@ -17,6 +17,8 @@ const hedgeAfter = dialTimeout - 1400*time.Millisecond
 func dialHedged(ctx context.Context, network Network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
+	// If the second dial connects, it cancels the first, so that the first returns.
 	hedged := make(chan net.Conn, 1)
 	timer := time.AfterFunc(hedgeAfter, func() {
 		defer close(hedged)
@@ -25,10 +27,13 @@ func dialHedged(ctx context.Context, network Network, addr string) (net.Conn, er
 			cancel()
 		}
 	})
+
 	first, err := network.Dial(ctx, addr)
-	if timer.Stop() {
+	if timer.Stop() { // the second dial has not begun
 		return first, err
 	}
+
+	// Wait for the second dial, so that its connection cannot leak. If both have connected, the second is used.
 	cancel()
 	second, ok := <-hedged
 	if !ok {

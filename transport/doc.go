@@ -24,6 +24,20 @@
 // cookie, a secret shared by the cluster. No message is read before the handshake
 // succeeds. See [the threat model], and [the wire format] for the protocol.
 //
+// # The path of a call
+//
+// The kernel has one peer for each node that it knows. A peer holds the node's
+// address, the casts that wait for a connection, and the current link, which is
+// one authenticated connection.
+//
+// [Kernel.Call] finds the peer, and dials if the peer has no link. It registers the
+// call in the link's call table, and appends a frame to the link's outbox, which
+// encrypts and writes frames in batches. On the other node, the link's inbox
+// decrypts the frame and passes it to the service. If the service is full, the
+// request waits in the peer's backlog, and keeps its share of the flow-control
+// window. The reply returns on the same link, and completes the entry in the call
+// table.
+//
 // # Guarantees
 //
 //   - At-most-once delivery. A request reaches a handler at most once, and the

@@ -292,6 +292,8 @@ func (q *events) add(l *link, e *Event) {
 	}
 	full := q.queue.Len() >= waitingMax
 	of := topic{kind: e.Kind, node: e.Node}
+
+	// Each case that does not return queues e under its topic.
 	switch e.Kind {
 	case Refused:
 		// Drop these events when the queue is full, because unauthenticated clients can cause any
@@ -300,14 +302,16 @@ func (q *events) add(l *link, e *Event) {
 			return
 		}
 	case LinkUp:
-		of = topic{link: l}
+		of = topic{link: l} // so that the LinkDown of l can find it
 	case LinkDown:
-		if full && q.remove(topic{link: l}) != nil { // its LinkUp was still queued
+		// If the LinkUp is still queued, one Flapped event replaces the pair.
+		if full && q.remove(topic{link: l}) != nil {
 			q.addLoss(&Event{Kind: Flapped, Time: e.Time, Node: e.Node, Count: 1})
 			return
 		}
 		delete(q.topics, topic{link: l})
 	case DialFailed, GaveUp:
+		// The latest event replaces the earlier one, and counts it.
 		if full {
 			if earlier := q.remove(of); earlier != nil {
 				e.Count = earlier.Count + 1

@@ -80,6 +80,7 @@ func (k *Kernel) logEvent(e *Event) {
 	if !log.Enabled(context.Background(), level) {
 		return
 	}
+
 	args := []any{"node", e.Node}
 	add := func(name, value string) {
 		if value != "" {
@@ -93,6 +94,8 @@ func (k *Kernel) logEvent(e *Event) {
 	add("addr", e.Addr)
 	add("via", e.Peer.Via)
 	add("reason", e.Reason)
+
+	// The counts of losses must add up in the log, also those of omitted repeats.
 	switch {
 	case e.Count == 0:
 	case e.Kind == Dropped, e.Kind == Unconfirmed, e.Kind == Lost, e.Kind == repliesCut:
@@ -100,10 +103,14 @@ func (k *Kernel) logEvent(e *Event) {
 	default:
 		args = append(args, "count", e.Count)
 	}
+
+	// The EOF at the end of a graceful close is no error.
 	closedCleanly := e.Kind == LinkDown && errors.Is(e.Err, errLeft) && errors.Is(e.Err, io.EOF)
 	if e.Err != nil && !closedCleanly {
 		args = append(args, "err", e.Err)
 	}
+
+	// The record gets the time of the event, which may have waited in the queue.
 	r := slog.NewRecord(e.Time, level, message, 0)
 	r.Add(args...)
 	_ = log.Handler().Handle(context.Background(), r) // a logging error cannot be reported

@@ -22,10 +22,13 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 	}
 	p := o.pacer
 	o.mu.Unlock()
+
+	// Streams take turns, so that one of them cannot starve the others.
 	if !p.AwaitTurn(ctx) {
 		return ctxError(ctx)
 	}
 	defer p.EndTurn()
+
 	for len(data) > 0 {
 		n, now, err := o.lockForData(ctx, p)
 		if err != nil {
@@ -36,6 +39,7 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 		for chunk := range slices.Chunk(data[:n], wire.ChunkMax) {
 			*b = wire.AppendData(*b, sid, chunk)
 		}
+
 		if p.Add(n, now) {
 			*b = o.link.appendMark(*b, p.Mark(now))
 		}

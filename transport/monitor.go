@@ -239,12 +239,15 @@ type watched struct {
 // watch adds a remote monitor of name. It reports false if no such service is
 // registered. An error is a protocol violation.
 func (r *registry) watch(name string, w CallRef) (bool, error) {
+	// Wait for the DOWN frames that are being queued; see registry.telling.
 	r.telling.Lock()
 	defer r.telling.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	of := &w.link.watched
-	switch _, twice := of.names[w.corr]; {
+	_, twice := of.names[w.corr]
+	switch {
 	case of.over:
 		return true, nil // there is no peer to notify
 	case twice:
@@ -254,6 +257,8 @@ func (r *registry) watch(name string, w CallRef) (bool, error) {
 	case r.services.get(name) == nil:
 		return false, nil
 	}
+
+	// The monitor is indexed both ways, because either its link or its service may end first.
 	if of.names == nil {
 		of.names = make(map[uint64]string)
 	}

@@ -139,6 +139,7 @@ func (q *queue) push(names []string, m *Message, lenMax, bytesMax int) []queued 
 		q.unsent[name]++
 	}
 
+	// Drop the oldest casts until the queue fits, and urgent ones only when no others remain.
 	var dropped []queued
 	for q.len > lenMax || q.bytes > bytesMax {
 		if len(q.lanes[1]) > 0 {

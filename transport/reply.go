@@ -50,6 +50,8 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader, buffered bool) 
 
 // replyLong sends, in the background, a reply that has a stream or a chunked body.
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
+	// The reply stays in memory until it has been sent, so a peer that does not read must not accumulate replies
+	// without limit.
 	owed := owedFor(body, stream)
 	most := max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)
 	ctx, ok := l.outs.beginReply(corr, stream != nil, owed, most)
@@ -58,7 +60,7 @@ func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 		return errRepliesFull
 	}
 
-	body = bytes.Clone(body)
+	body = bytes.Clone(body) // the service may reuse it once this call returns
 	l.k.spawnLoose(func() {
 		if stream == nil {
 			l.sendReplyBody(ctx, corr, body)

@@ -98,6 +98,7 @@ type counters struct {
 	stats Stats
 }
 
+// note counts an event.
 func (c *counters) note(e *Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,6 +112,7 @@ func (c *counters) note(e *Event) {
 		}
 		(*m)[reason] += n
 	}
+
 	switch e.Kind {
 	case LinkUp:
 		c.stats.LinksUp++
@@ -140,12 +142,14 @@ func (k *Kernel) Stats() Stats {
 		*m = maps.Clone(*m)
 	}
 	k.counters.mu.Unlock()
+
 	if k.gate != nil {
 		g := k.gate.Stats()
 		s.Accepted, s.Authenticated, s.AcceptErrors = g.Accepted, g.Authenticated, g.AcceptErrors
 		s.Throttled, s.Evicted, s.Expired = g.Throttled, g.Evicted, g.Expired
 	}
 	k.registry.describeEnded(&s)
+
 	s.Relaying = k.relay.len()
 	for _, l := range k.links() {
 		if !l.attached.Load() || l.isGone() {

@@ -83,11 +83,13 @@ func (a *assembly) result() ([]byte, int) {
 	return nil, a.state
 }
 
+// data implements [inStream]. It appends a chunk to the body, and grants credit for more.
 func (a *assembly) data(chunk []byte, now time.Time) error {
 	l := a.link
 	p, s := l.path(), &l.ins
 	window := p.MeasureBodies(len(chunk), now, l.k.config.WindowMax)
 	l.probe(now)
+
 	s.mu.Lock()
 	s.window = window
 	if a.state != assembling {
@@ -98,6 +100,7 @@ func (a *assembly) data(chunk []byte, now time.Time) error {
 		s.mu.Unlock()
 		return protocolError("stream %d exceeds its declared size of %d bytes or its credit", a.sid, a.size)
 	}
+
 	if cap(a.buf)-len(a.buf) < len(chunk) {
 		a.growLocked()
 	}
@@ -139,14 +142,12 @@ func (a *assembly) end(err error) {
 	if err == nil && len(a.buf) != a.size {
 		err = fmt.Errorf("got %d bytes, want %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
 	}
+
 	kind := a.kind()
 	kind.held -= len(a.buf)
-	for i, b := range kind.open {
-		if b == a {
-			kind.open = append(kind.open[:i], kind.open[i+1:]...)
-			break
-		}
-	}
+	kind.open = slices.DeleteFunc(kind.open, func(b *assembly) bool { return b == a })
+
+	// A complete request body counts toward the backlog until its request leaves.
 	a.state, a.err = assembled, err
 	switch {
 	case err != nil:
@@ -226,6 +227,9 @@ func (l *link) grant(grants []grant) {
 func (b *bodies) grants() []grant {
 	var out []grant
 	shared := 0
+
+	// One body is exempt from the memory limit. Otherwise incomplete bodies could fill the limit, and none of them
+	// could ever complete.
 	exempt := slices.IndexFunc(b.open, func(a *assembly) bool { return a.first || !a.request })
 	for i, a := range b.open {
 		if i != exempt && b.held/bodiesHeld > a.link.k.config.BodyMax {
@@ -234,6 +238,8 @@ func (b *bodies) grants() []grant {
 		if a.request && !a.link.peer.backlog.allowsCredit(a.first) {
 			continue
 		}
+
+		// The window of a body exceeds streamCredit only as far as the link's budget for growth allows.
 		left := a.size - len(a.buf)
 		window := min(max(a.link.ins.window-shared, streamCredit), left)
 		if more := window - streamCredit - a.extra; more > 0 {
@@ -241,7 +247,10 @@ func (b *bodies) grants() []grant {
 			window = min(window, streamCredit+a.extra)
 		}
 		shared += window
-		if n := window - a.credit; n >= grantStep(max(window-streamCredit, 0)) || n > 0 && window == left {
+
+		// Each grant costs a frame, so a small one is sent only if it lets the body complete.
+		n := window - a.credit
+		if n >= grantStep(max(window-streamCredit, 0)) || n > 0 && window == left {
 			a.credit += n
 			out = append(out, grant{a.sid, n})
 		}

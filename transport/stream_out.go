@@ -114,6 +114,7 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	defer l.pumps.Add(-1)
 	buf := make([]byte, wire.ChunkMax)
 	for {
+		// Take credit before reading, so that no data is read that cannot be sent.
 		n, err := o.spend(ctx, len(buf))
 		if err != nil {
 			l.out.sendEnd(o, err)
@@ -127,6 +128,7 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 				return
 			}
 		}
+
 		switch {
 		case errors.Is(readErr, io.EOF):
 			l.out.sendEnd(o, nil)

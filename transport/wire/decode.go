@@ -62,7 +62,8 @@ func (d *valueDecoder) general(p *plan, to reflect.Value, data []byte) error {
 	return d.value(p.elem, to.Elem(), data)
 }
 
-// value decodes one checked item into v, which is addressable.
+// value decodes one checked item into v, which is addressable. It handles text values, and the containers that may lead
+// to one. The empty cases leave the item to the library.
 func (d *valueDecoder) value(p *plan, v reflect.Value, item []byte) error {
 	major, n, content := splitHead(item)
 	kind := v.Kind()
@@ -112,7 +113,9 @@ func (d *valueDecoder) array(p *plan, v reflect.Value, n int, content []byte) er
 	return nil
 }
 
+// mapValue decodes the n entries in content, and adds them to the map v.
 func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte) error {
+	// The entries go to a new map first, so that a key which v already has is not mistaken for a duplicate.
 	m := reflect.MakeMapWithSize(p.typ, n)
 	key, value := reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()
 	for i := range n {
@@ -121,6 +124,7 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 		item, content = splitItem(rest)
 		key.SetZero()
 		value.SetZero()
+
 		if err := d.value(p.key, key, keyItem); err != nil {
 			return within("[key]", err)
 		}
@@ -130,13 +134,16 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 		if !key.Comparable() {
 			return errKey
 		}
+
 		if err := d.value(p.elem, value, item); err != nil {
 			return within("[value]", err)
 		}
-		if m.SetMapIndex(key, value); m.Len() == i {
+		m.SetMapIndex(key, value)
+		if m.Len() == i { // the key has replaced an earlier one
 			return errDuplicate
 		}
 	}
+
 	if v.IsNil() {
 		v.Set(m)
 		return nil
@@ -147,12 +154,15 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 	return nil
 }
 
+// structFromMap decodes the entries in content into the fields of v.
 func (d *valueDecoder) structFromMap(p *plan, v reflect.Value, content []byte) error {
 	if p.hidden != nil {
 		if err := restoreHidden(p, v, content); err != nil {
 			return err
 		}
 	}
+
+	// The entries that are no fields are kept as they are encoded, if the struct has an UnknownFields.
 	var unknown []byte
 	for len(content) > 0 {
 		key, rest := splitItem(content)

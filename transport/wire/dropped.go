@@ -24,13 +24,17 @@ type droppedFields map[string]bool
 
 // search adds the dropped fields of one item of p's type.
 func (d droppedFields) search(path string, p *plan, item []byte) {
+	// The depth is limited, because a pointer type can refer to itself.
 	for depth := 0; p.typ.Kind() == reflect.Pointer && p.elem != nil && depth < NestMax; depth++ {
 		p = p.elem
 	}
 	major, n, rest := splitHead(item)
+
+	// Only a container has fields, and a type with its own encoding may use any keys.
 	if !isContainer(major) || p.form != formKind || p.dynamic && p.handlesCBOR() {
 		return
 	}
+
 	kind := p.typ.Kind()
 	for i := range int(n) {
 		var key, value []byte

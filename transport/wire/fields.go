@@ -64,6 +64,7 @@ type embedding struct {
 // planStruct selects the fields of a struct, and returns those that it omits. The
 // selection must match that of the CBOR library, which follows encoding/json.
 func (b planner) planStruct(p *plan) (omitted []omittedField) {
+	// The options of the whole struct are in the tag of a blank field.
 	if f, ok := p.typ.FieldByName("_"); ok {
 		options := strings.Split(f.Tag.Get("cbor"), ",")[1:]
 		p.toArray = slices.Contains(options, "toarray")
@@ -71,6 +72,9 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 			p.form, p.err = formInvalid, fmt.Errorf("type %v: indefinite-length arrays are not allowed", p.typ)
 		}
 	}
+
+	// Search the embedded structs breadth first. A type that was embedded at a shallower level is shadowed, and one
+	// that is embedded twice at this level is ambiguous. Neither contributes fields.
 	visited := make(map[reflect.Type]bool)
 	for level := []embedding{{typ: p.typ}}; len(level) > 0; {
 		var next []embedding
@@ -88,6 +92,8 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 		level = next
 	}
 	omitted = p.resolveConflicts(omitted)
+
+	// An array has no keys, so its fields keep the order of their declaration.
 	if p.toArray {
 		slices.SortFunc(p.fields, func(f, g field) int { return slices.Compare(f.index, g.index) })
 	}
@@ -180,6 +186,7 @@ func (p *plan) setKey(f *field, name string, options []string) {
 // resolveConflicts sorts the fields by key. Of several fields with one key, it keeps
 // the least deeply embedded one, or else the only tagged one, or else none.
 func (p *plan) resolveConflicts(omitted []omittedField) []omittedField {
+	// A lower rank wins.
 	rank := func(f field) int {
 		r := 2 * len(f.index)
 		if !f.tagged {
@@ -190,6 +197,7 @@ func (p *plan) resolveConflicts(omitted []omittedField) []omittedField {
 		}
 		return r
 	}
+
 	all := p.fields
 	slices.SortStableFunc(all, func(f, g field) int { return cmp.Or(bytes.Compare(f.key, g.key), rank(f)-rank(g)) })
 	p.fields = nil

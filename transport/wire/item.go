@@ -82,17 +82,23 @@ func checkItem(data []byte, depth, itemsMax int) (rest []byte, err error) {
 	if err := checkContainer(n, depth, itemsMax); err != nil {
 		return nil, err
 	}
+
+	// For a map, each turn checks a key and then its value.
 	keys := make([][]byte, 0, 16)
 	for range n {
 		item := rest
-		if rest, err = checkItem(item, depth+1, itemsMax); err == nil && major == majorMap {
-			keys = append(keys, canonicalKey(item[:len(item)-len(rest)]))
-			rest, err = checkItem(rest, depth+1, itemsMax)
+		if rest, err = checkItem(item, depth+1, itemsMax); err != nil {
+			return nil, err
 		}
-		if err != nil {
+		if major != majorMap {
+			continue
+		}
+		keys = append(keys, canonicalKey(item[:len(item)-len(rest)]))
+		if rest, err = checkItem(rest, depth+1, itemsMax); err != nil {
 			return nil, err
 		}
 	}
+
 	slices.SortFunc(keys, bytes.Compare)
 	if len(slices.CompactFunc(keys, sameKey)) < len(keys) {
 		return nil, errDuplicate

@@ -185,6 +185,7 @@ func (p *plan) hasKind(kind reflect.Kind) bool {
 	return p != nil && p.form == formKind && p.typ.Kind() == kind
 }
 
+// appendJSONNumber appends a number as an integer if it is one and p's type is no float, and otherwise as a float.
 func appendJSONNumber(dst []byte, text string, p *plan) ([]byte, error) {
 	if !p.isFloat() {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -197,6 +198,7 @@ func appendJSONNumber(dst []byte, text string, p *plan) ([]byte, error) {
 			return appendHead(dst, majorNegInt, n), nil
 		}
 	}
+
 	bits := 64
 	if p.isFloat() {
 		bits = p.typ.Bits()
@@ -251,12 +253,15 @@ func (r jsonReader) array(dst []byte, p *plan, base baseItem, depth int) (_ []by
 	if depth >= NestMax {
 		return nil, errDepth
 	}
+
 	start, elements := len(dst), base.elements()
 	n := 0
 	for ; r.tokens.More(); n++ {
 		if n == ItemsMax {
 			return nil, errJSONItems
 		}
+
+		// Find the type of the element. It stays unknown if p's type does not match the JSON.
 		reader := r
 		var elem *plan
 		switch {
@@ -270,7 +275,9 @@ func (r jsonReader) array(dst []byte, p *plan, base baseItem, depth int) (_ []by
 			return nil, within(fmt.Sprintf("[%d]", n), err)
 		}
 	}
-	_, err = r.tokens.Token()
+
+	// The head has the number of elements, so it is inserted last.
+	_, err = r.tokens.Token() // the closing bracket
 	return slices.Insert(dst, start, appendHead(nil, majorArray, uint64(n))...), err
 }
 

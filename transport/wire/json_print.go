@@ -75,6 +75,7 @@ type jsonPrinter struct {
 	scalars *json.Encoder // writes to text
 }
 
+// item prints one item, with all that it contains.
 func (p *jsonPrinter) item(item []byte) {
 	switch major, n, rest := splitHead(item); major {
 	case majorArray:
@@ -138,6 +139,8 @@ func nameMembers(content []byte) map[string]jsonMember {
 		name, keyType string
 		jsonMember
 	}
+
+	// String keys get their names first, because they have precedence.
 	members := make(map[string]jsonMember)
 	var others []other // the entries whose keys are not strings
 	for len(content) > 0 {
@@ -152,6 +155,8 @@ func nameMembers(content []byte) map[string]jsonMember {
 		others = append(others, other{name, keyType, m})
 	}
 
+	// The other keys take their names in a fixed order. A name that is taken gets the key's type appended, and then a
+	// number.
 	slices.SortStableFunc(others, func(a, b other) int {
 		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.keyType, b.keyType))
 	})

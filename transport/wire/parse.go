@@ -118,7 +118,7 @@ func (m *Msg) read(r reader, p int) (least, next int) {
 	return m.readControl(r, p)
 }
 
-// readControl is read for the less frequent kinds.
+// readControl is like read, for the less frequent kinds. An unknown kind has no required elements.
 func (m *Msg) readControl(r reader, p int) (least, next int) {
 	switch m.Kind {
 	case KindError:
@@ -132,7 +132,7 @@ func (m *Msg) readControl(r reader, p int) (least, next int) {
 		return 2, p
 	case KindEnd:
 		m.Sid, p = r.uint(p, math.MaxUint64)
-		if r.null(p) {
+		if r.null(p) { // the stream is complete, so the END has neither a code nor a text
 			return 3, r.mustNull(p + 1)
 		}
 		m.Code, p = r.nonEmptyText(p, CodeMax)
@@ -177,6 +177,7 @@ func (m *Msg) readFault(r reader, p int) (next int) {
 	return p
 }
 
+// readOpen reads the elements of an OPEN. Those that its mode does not use must be null.
 func (m *Msg) readOpen(r reader, p int) (next int) {
 	m.Sid, p = r.uint(p, math.MaxUint64)
 	mode, p := r.uint32(p, uint32(ModeReplyStream))

@@ -186,6 +186,9 @@ func (r reader) skip(p, level int) (next int) {
 	if next < 0 {
 		return next
 	}
+
+	// n is the length of a string or a container. Every element takes at least one byte, so comparing n with the
+	// remaining bytes also prevents an overflow.
 	left := uint64(len(r) - next)
 	switch {
 	case major == majorUint || major == majorNegInt:

@@ -74,12 +74,15 @@ func (s shaper) describe(path string, p *plan) string {
 		s.enclosing[t] = path
 		defer delete(s.enclosing, t)
 	}
+
+	// The library encodes time.Time and big.Int, whose names are their forms.
 	switch {
 	case p.form == formLibrary && kind == reflect.Struct:
 		return t.String()
 	case p.form != formKind && p.form != formLibrary:
 		return "custom " + t.String()
 	}
+
 	switch kind {
 	case reflect.Pointer:
 		return "*" + s.describe(path, p.elem)
@@ -109,6 +112,7 @@ func (s shaper) describeList(path string, p *plan) string {
 	return "list"
 }
 
+// describeStruct is like describe, for a struct.
 func (s shaper) describeStruct(path string, p *plan) string {
 	if p.toArray {
 		for i, f := range p.fields {
@@ -116,6 +120,7 @@ func (s shaper) describeStruct(path string, p *plan) string {
 		}
 		return fmt.Sprintf("tuple of %d", len(p.fields))
 	}
+
 	for i := range p.fields {
 		f := &p.fields[i]
 		path := path + "." + keyName(f.key)
@@ -127,6 +132,7 @@ func (s shaper) describeStruct(path string, p *plan) string {
 			s.forms[path] += ", never zero"
 		}
 	}
+
 	if p.hidden != nil {
 		s.forms[path+".$text"] = "custom " + p.typ.String()
 	}

@@ -20,14 +20,15 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 			p = p.elem
 		}
 	}
+
 	kind := p.typ.Kind()
 	switch {
-	case major == majorBytes && kind == reflect.Array && int(n) > p.typ.Len():
+	case major == majorBytes && kind == reflect.Array && int(n) > p.typ.Len(): // the decoder has cut the string short
 		if !p.handlesCBOR() && !implements[encoding.BinaryUnmarshaler](p.typ) && !allZero(rest[p.typ.Len():n]) {
 			return nil, fmt.Errorf("got %d bytes, want at most %d", n, p.typ.Len())
 		}
 		return rest[n:], nil
-	case !isContainer(major), kind == reflect.Interface, p.dynamic && p.handlesCBOR():
+	case !isContainer(major), kind == reflect.Interface, p.dynamic && p.handlesCBOR(): // nothing can have been dropped
 		_, rest = splitItem(data)
 		return rest, nil
 	case p.form == formBinary, p.form == formLibrary:
@@ -36,6 +37,7 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 		make(planner).planKind(p)
 		p.unknown = nil // the library has decoded it
 	}
+
 	for i := 0; i < int(n) && err == nil; i++ {
 		rest, err = checkElementFit(p, i, rest)
 	}
@@ -54,16 +56,18 @@ func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 		}
 		return rest, nil
 	case kind == reflect.Array && i >= p.typ.Len():
+		// The decoder has dropped this element. It may look zero and still differ from the zero value of its type.
 		zero, rest := isZeroItem(data)
 		if !zero || p.elem.mayLookZero() && !bytes.HasPrefix(data, p.elem.zeroItem()) {
 			return nil, fmt.Errorf("element %d exceeds the length of %v", i, p.typ)
 		}
 		return rest, nil
-	case kind != reflect.Struct:
+	case kind != reflect.Struct: // a slice, or an array within its length
 		if rest, err = checkFit(p.elem, data); err != nil {
 			return nil, within(fmt.Sprintf("[%d]", i), err)
 		}
 		return rest, nil
+	// The remaining cases concern a struct, and select the field i.
 	case !p.toArray:
 		var key []byte
 		var known bool

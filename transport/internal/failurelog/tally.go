@@ -55,6 +55,9 @@ func (h *history) admitCount(to slog.Handler, r slog.Record, subject string, n C
 	defer h.mu.Unlock()
 	now, of := time.Now(), topic{r.Message, subject}
 	wait := interval
+
+	// If a tally is pending, the record joins it. Otherwise the record is written, or begins a tally that is due when
+	// the interval of its topic ends.
 	if h.tallies[of] == nil {
 		if _, ok := h.admitLocked(now, r.Message, subject); ok {
 			return true

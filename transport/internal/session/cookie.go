@@ -80,6 +80,8 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 	if err := checkCookie(cookie); err != nil {
 		return secret{}, "", err
 	}
+
+	// A derived cookie holds the key of one role. Its prefix extends that of a generated cookie, so it is tried first.
 	for _, r := range []Role{Admin, Observer} {
 		if text, ok := strings.CutPrefix(cookie, roleCookiePrefix(r)); ok {
 			key, err := decodeKey(text)
@@ -90,6 +92,8 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 			return s, "", nil
 		}
 	}
+
+	// A generated cookie holds the key from which those of all roles are derived.
 	if text, ok := strings.CutPrefix(cookie, cookiePrefix); ok {
 		key, err := decodeKey(text)
 		if err != nil {
@@ -97,6 +101,8 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 		}
 		return newSecret(key[:]), "", nil
 	}
+
+	// Any other cookie is a passphrase.
 	warning = "the cookie is a passphrase, not a generated key: it is stretched with Argon2id, but may still be guessable"
 	if utf8.RuneCountInString(cookie) < cookieMin {
 		if !allowWeak {

@@ -138,12 +138,14 @@ type channel struct {
 	secrets   func() *Secrets
 }
 
-// secure runs a TLS handshake over c if l.TLS or l.Keys is set.
+// secure runs a TLS handshake over c if l.TLS or l.Keys is set. With l.TLS, the whole session runs inside TLS. With
+// l.Keys, TLS only authenticates the peers and yields the secret that replaces a cookie.
 func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel, error) {
 	ch := channel{greetings: c, records: c, raw: c, secrets: l.Secrets}
 	if l.TLS == nil && l.Keys == nil {
 		return ch, nil
 	}
+
 	below := &spool{Conn: c}
 	t := l.newTLS(ctx, below, initiator)
 	err := t.HandshakeContext(ctx)
@@ -154,8 +156,10 @@ func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel
 	if err != nil {
 		return channel{}, fmt.Errorf("%w: %w", ErrTLS, err)
 	}
+
 	below.hold()
 	ch.greetings = spooledTLS{t, below}
+
 	if l.Keys == nil {
 		ch.records = ch.greetings
 		return ch, nil

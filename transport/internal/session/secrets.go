@@ -47,12 +47,13 @@ func NewSecrets(use string, accept []string, o SecretOptions) (*Secrets, error) 
 	if n := 1 + len(accept); n > cookiesMax {
 		return nil, fmt.Errorf("%d cookies exceed the limit of %d: %w", n, cookiesMax, ErrCookie)
 	}
+
 	s := new(Secrets)
 	for i, cookie := range append([]string{use}, accept...) {
 		name := "the cookie in use"
 		if i > 0 {
 			name = fmt.Sprintf("accepted cookie %d", i)
-			if slices.Contains(accept[:i-1], cookie) || cookie == use {
+			if repeated := cookie == use || slices.Contains(accept[:i-1], cookie); repeated {
 				continue
 			}
 		}

@@ -117,6 +117,8 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 	if s.inErr != nil {
 		return dst, s.inErr
 	}
+
+	// A data record is never empty, and a close record always is.
 	t, plain, err := s.readRecord(dst)
 	switch {
 	case err != nil:
@@ -127,11 +129,16 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 	default:
 		err = fmt.Errorf("unexpected record of type %d with %d bytes: %w", t, len(plain)-len(dst), ErrRecord)
 	}
+
+	// Only an expired deadline leaves the session usable.
 	failed := fmt.Errorf("read from %s: %w", s.peer.Remote, err)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return dst, failed
 	}
+
 	s.pending.release()
+
+	// The peer has closed only its own direction, so the connection stays open for writing.
 	if err == io.EOF {
 		s.inErr = err
 		return dst, err
