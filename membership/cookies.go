@@ -177,7 +177,9 @@ func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
 	return v.cookies(rings, rings[c.cfg.ID]), ctx.Err()
 }
 
+// cookies returns the status of each cookie, given the keyrings of the members and that of this node.
 func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie) {
+	// The cookies to which a rotation has given a phase.
 	used := false
 	for _, c := range v.keys.Cookies(v.settings.Policy) {
 		for phase, p := range cookiePhases {
@@ -187,6 +189,8 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 		}
 		used = used || c.Phase == placement.CookieUsed
 	}
+
+	// The other cookies that some member has.
 	for _, ring := range rings {
 		for _, id := range ring {
 			if slices.ContainsFunc(cookies, func(c Cookie) bool { return c.ID == id }) {
@@ -199,6 +203,7 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 			cookies = append(cookies, Cookie{ID: id, Phase: phase})
 		}
 	}
+
 	for i := range cookies {
 		cookies[i].Behind = behind(rings, cookies[i].ID, cookies[i].Phase)
 	}
@@ -246,6 +251,7 @@ func (c *Cluster) RotateCookie(ctx context.Context, id string, to CookiePhase) e
 	return nil
 }
 
+// rotate does the work of RotateCookie.
 func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 	name, ok := placement.ParseCookieID(id)
 	if !ok {
@@ -255,16 +261,21 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 	if !ok {
 		return fmt.Errorf("unknown phase: %w", ErrConfig)
 	}
+
 	v := c.view.Load()
-	if c.cfg.Client {
+	switch {
+	case c.cfg.Client:
 		return ErrClient
-	} else if v.alone {
+	case v.alone:
 		return ErrAlone
 	}
+
 	rings := c.keyrings(ctx, v)
 	if err := v.ready(rings, rings[c.cfg.ID], id, to); err != nil {
 		return err
 	}
+
+	// That check holds only for the phases in v, so another rotation in the meantime fails this one.
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket {
 		if n.Entries().Len() > 0 && v.keys != entryOf(n, placement.Keys) {
 			return n.Refuse(ErrChanged, out)

@@ -63,6 +63,18 @@
 //
 // See [the page on membership] for how the views of two members can differ, and for how long.
 //
+// # The path of a change
+//
+// The protocol is a state machine that does no I/O. One GenServer, named "gossip", drives it: it
+// passes messages, link events and timer ticks in, and executes the output.
+//
+// [Cluster.Insert], for example, queues a command for that server. The state machine writes an
+// operation on the new member's entry, and asks for a save. Once the state is on disk, it merges
+// the entry into its table, and gossips the entry to its neighbors. The server then publishes a
+// view, which is an immutable snapshot that lookups such as [Cluster.Owner] read without a lock.
+// A member that has missed the gossip sees a different digest in a later probe, and fetches the
+// parts of the table that differ.
+//
 // # Stopping a node
 //
 // [Cluster.Close] stops a node but keeps it in the ring, so it still owns its keys when

@@ -15,13 +15,18 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	if link.Peer().Role != transport.RoleNode {
 		return nil
 	}
+
 	id := link.Node()
 	listed, heard := c.lists(id)
 	rel := c.identities.Track(link, listed && heard)
 	c.pools.wallet.Linked(id, link) // before the link carries any request
+
+	// A compatible peer is in this node's ring, or in none.
 	if rel == identity.Compatible {
 		return nil
 	}
+
+	// Until a peer has identified its ring, the restriction is pending, and requests wait for its end.
 	r := &transport.Restriction{Reason: fmt.Sprintf("nodes %q and %q belong to different rings", c.cfg.ID, id)}
 	if rel == identity.Unidentified {
 		r.Pending, r.Reason = true, fmt.Sprintf("node %q has not identified its ring", id)

@@ -49,6 +49,7 @@ type Link struct {
 func (c *Cluster) Links(ctx context.Context) []Link {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period())
 	defer cancel()
+
 	var links []Link
 	unreachable := c.Unreachable()
 	for _, p := range c.kernel.Peers() {
@@ -68,6 +69,7 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 		links = append(links, l)
 	}
 	slices.SortFunc(links, func(a, b Link) int { return strings.Compare(a.Node, b.Node) })
+
 	var wait sync.WaitGroup
 	for i := range links {
 		if l := &links[i]; l.Connected && ctx.Err() == nil {

@@ -27,6 +27,8 @@ func (p *Pool) Ring() *hashring.Snapshot {
 		return last.ring
 	}
 
+	// Apply the differences from the last view. If the last ring cannot serve as a base, start from an empty view and
+	// an empty ring.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v, old := p.c.view.Load(), new(view)

@@ -38,16 +38,20 @@ func NewArcs(ring *hashring.Snapshot) Arcs {
 	if len(p.Nodes) == 0 {
 		return p
 	}
+
+	// next is the first position that no arc covers yet, and first is the owner of the first point.
 	first, next := uint64(0), uint64(0)
 	for point := range ring.All() {
 		if next == 0 {
 			first = index[point.Node]
 		}
-		if point.Position >= next {
+		if point.Position >= next { // of several points at one position, the first owns it
 			p.Arcs = join(p.Arcs, Arc{point.Position + 1 - next, index[point.Node]})
 			next = point.Position + 1
 		}
 	}
+
+	// The positions after the last point wrap around to the first.
 	if next < circleSize {
 		p.Arcs = join(p.Arcs, Arc{circleSize - next, first})
 	}

@@ -62,6 +62,8 @@ func (h *Handler) watchAgreement() {
 			// Discard a pending signal, because agreement is about to be checked anyway.
 		default:
 		}
+
+		// While the members agree, wait for a change of the view or for a probe that finds a disagreement.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
 		agree := !out && h.waiting(context.Background()) == ""
 		if h.grace.record(time.Now(), agree); agree {
@@ -73,6 +75,8 @@ func (h *Handler) watchAgreement() {
 				return
 			}
 		}
+
+		// A node that has been out of the ring must agree with the members again before it is ready.
 		if out || h.cluster.Out() {
 			h.grace.end()
 		}

@@ -35,6 +35,8 @@ func listPools(members []membership.Member, reports []memberReport) []pool {
 		}
 		return byName[name]
 	}
+
+	// The members' metadata shows who is in each pool. Only the reports show drains and failed requests.
 	for _, m := range members {
 		for _, name := range hostmeta.Pools(m.Meta) {
 			if p := named(name); running(m) {

@@ -123,18 +123,23 @@ func (c *queueCache) latest(ctx context.Context, admin entity.Admin, kind string
 	return l.last
 }
 
+// startIfDue starts a listing of a kind, unless one is running or recent. It returns the kind's entry, and the channel
+// of the running listing, which may be nil.
 func (c *queueCache) startIfDue(admin entity.Admin, kind string) (_ *listing, running <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.kinds == nil {
 		c.kinds = make(map[string]*listing)
 	}
+
+	// Drop the listings that nobody has asked for lately, so that an old one is never shown as current.
 	maps.DeleteFunc(c.kinds, func(_ string, l *listing) bool { return l.running == nil && time.Since(l.last.Time) > listTime })
 	l := c.kinds[kind]
 	if l == nil {
 		l = &listing{last: queue{Kind: kind, Loading: true, Rows: []queueRow{}}}
 		c.kinds[kind] = l
 	}
+
 	if l.running == nil && time.Since(l.last.Time) >= listInterval {
 		l.running = make(chan struct{})
 		go func() {

@@ -50,9 +50,10 @@ func sentence(e membership.Event) string {
 		membership.Resync:             fmt.Sprintf("missed events %d to %d: read the member list again", e.From, e.Seq),
 	}[e.Kind]
 	text = cmp.Or(text, safeID(string(e.Kind))+" "+node) // a kind from a later release
-	if e.Kind == membership.Resync && e.Seq < e.From {
+	if e.Kind == membership.Resync && e.Seq < e.From {   // the reader's position belongs to an earlier process
 		text = "this node restarted: read the member list again"
 	}
+
 	switch e.Kind {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
 		text += how(safeID(e.Reason), e.Node, by)

@@ -34,6 +34,8 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return // the reply ends with its header, and the client will reuse the connection
 	}
+
+	// A goroutine turns the iterator into a channel, so that the loop below can also send keep-alive comments.
 	shutdown := h.shutdowns.of(r)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -48,10 +50,11 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}()
+
 	out := http.NewResponseController(w)
 	alive := time.NewTicker(beat)
 	defer alive.Stop()
-	text := "retry: 500\n\n"
+	text := "retry: 500\n\n" // a browser reconnects after that many milliseconds
 	for {
 		// HTTP/2 resets even an idle stream at its deadline, so that must outlast the next beat.
 		_ = out.SetWriteDeadline(time.Now().Add(beat + writeTime)) // a recorder in a test has none

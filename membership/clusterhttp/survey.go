@@ -165,6 +165,7 @@ func (s *surveyor) sample(next *survey) {
 	defer cancel()
 	census, err := membership.Operator{Kernel: s.cluster.Kernel(), Node: s.cluster.ID()}.Census(ctx)
 
+	// Every running member gets a reply: an empty one, the error of the census, or its own.
 	replies := make(map[string]membership.MemberEntities)
 	for _, m := range members {
 		if !running(m) {

@@ -20,6 +20,8 @@ func (f TLSFiles) Config(name func(flag string) string) (*tls.Config, error) {
 		return nil, nil
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS13}
+
+	// The CA verifies both ends: the servers that this node dials, and the clients that dial it.
 	if f.CA != "" {
 		data, err := readPEM(f.CA)
 		if err != nil {
@@ -31,6 +33,7 @@ func (f TLSFiles) Config(name func(flag string) string) (*tls.Config, error) {
 		}
 		c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
 	}
+
 	if (f.Cert == "") != (f.Key == "") {
 		return nil, fmt.Errorf("%s and %s must be used together", name("tls-cert"), name("tls-key"))
 	}

@@ -31,6 +31,8 @@ func Start(ctx context.Context, store *Store, c Config) (*App, error) {
 		return nil, fmt.Errorf("service: %w: %w", err, membership.ErrConfig)
 	}
 	c.Store = store
+
+	// The service outlives ctx, and runs until Close.
 	life, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	a := &App{service: newService(c), stop: stop, stopped: make(chan struct{})}
 	a.service.embedded = true
@@ -40,6 +42,7 @@ func Start(ctx context.Context, store *Store, c Config) (*App, error) {
 			a.err = fmt.Errorf("service: %w", err)
 		}
 	}()
+
 	select {
 	case <-a.service.ready:
 		return a, nil
@@ -47,6 +50,8 @@ func Start(ctx context.Context, store *Store, c Config) (*App, error) {
 		return nil, a.Close()
 	case <-ctx.Done():
 	}
+
+	// ctx has ended first. If the start was waiting for the store, that is the cause to report.
 	err := fmt.Errorf("service: start: %w", context.Cause(ctx))
 	if cause := a.service.storeErr.Load(); cause != nil {
 		err = fmt.Errorf("%w: %w", err, *cause)

@@ -65,6 +65,8 @@ func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 	if s.OpenTimeout < 0 {
 		return nil, fmt.Errorf("the Store's OpenTimeout is negative: %w", membership.ErrConfig)
 	}
+
+	// Kinds start concurrently, and only one of them opens the store.
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -74,6 +76,7 @@ func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 	if s.opened {
 		return s.store, nil
 	}
+
 	timeout := cmp.Or(s.OpenTimeout, 30*time.Second)
 	attempt, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -63,6 +63,7 @@ func (c *Checker) FindShared(members iter.Seq2[string, string]) {
 // prove it. An address costs one handshake if it works. addrOf returns the address of a node, and
 // reports whether it is a member that is alive.
 func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (string, bool)) {
+	// The map is built anew, which forgets the members that are no longer connected.
 	failures := make(map[advertised]int)
 	for _, p := range c.kernel.Peers() {
 		addr, alive := addrOf(p.ID)
@@ -72,12 +73,15 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 		if p.Via != "" { // already reported as relayed
 			continue
 		}
+
+		// Skip an address that has been decided, or that the link's remote end proves.
 		claim := advertised{p.ID, addr}
 		n := c.failures[claim]
 		if n == tries || p.Remote == addr {
 			failures[claim] = tries
 			continue
 		}
+
 		id, err := c.kernel.Connect(ctx, addr)
 		if err == nil && id != p.ID {
 			err = fmt.Errorf("the address belongs to node %q", id)
@@ -87,7 +91,7 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			n = tries
+			n = tries // the address works, so its check is over
 		case n == tries:
 			c.log.Warn("member cannot be dialed at its advertised address", "member", p.ID, "addr", addr, "err", err, "remedy", Remedy)
 		}

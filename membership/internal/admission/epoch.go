@@ -45,10 +45,13 @@ func (f *Facts) catchUpUnrelated(in Invitation) Verdict {
 func (f *Facts) catchUpRelated(in Invitation) Verdict {
 	switch {
 	case f.fences(in):
+		// This node has put the sender out, and the sender must learn that first.
 		return rule("fenced", Fence)
 	case f.adopted(in):
+		// The sender's ring has skipped to its epoch without deleting any entry of this one.
 		return rule("adopted", Adopt)
 	case in.Epoch.Parent == f.Epoch.Number():
+		// The sender is one collection ahead, and its epoch lists the tombstones that it has deleted.
 		return rule("child", Advance)
 	case f.follows(in.Epoch):
 		// Two members have collected at once, and the greater ID wins.
@@ -61,11 +64,14 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		// has not missed those collections: its ring has merged with nodes that have.
 		return rule("merged-with-outdated", Salvage)
 	case in.Peer.Present(f.Policy) && !f.readmits(in.Peer):
+		// The node is still a member, but its tables may be outdated.
 		return rule("lagging", Reload)
 	case in.Peer.Present(f.Policy) || in.Explicit:
 		// The node was out meanwhile, so none of its changes counts.
 		return rule("readmitted", Discard)
 	}
+
+	// The sender's ring no longer lists the node.
 	return rule("forgotten", DropOut)
 }
 

@@ -102,17 +102,23 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		// Without the adoption, a merge looks like missed collections. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	}
+
+	// Relate the sender's epoch to this node's.
 	same := in.Epoch.Number() == f.Ring.Epoch
 	later := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
 	next := later && f.follows(in.Epoch) // accepting would merge the deleted tombstones
 	gap := later && !next                // accepting would drop the tables
 	own, deleted, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
+
 	switch {
 	case next && f.defendsPeers(in.From, in.Epoch.Tombs), (next || same) && f.defendsPeers(in.From, in.Entries):
+		// The sender's side has evicted a member that this node sees alive.
 		return rule("evicts-peer", Contest)
 	case f.claimsOut(in.Peer):
+		// The sender's entry for this node shows it as out.
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
 	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
+		// The sender has put this node out, and has already deleted the tombstone.
 		return rule("collected", f.Claim(in.From, deleted).Action)
 	case gap && !f.Leaving && f.diverged(in):
 		// The larger side must be known first.
@@ -248,7 +254,9 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		// If the fork persists, one of the two contests it again.
 		return rule("crossed", Ignore)
 	}
+
 	// A node compares its upper bound with the other's lower bound, so the larger side stays unless a count is outdated.
+	// A tie goes to the later epoch, and then to the side with the lowest ID. order is positive if the sender's side wins.
 	own := f.Census(from, nil).Most
 	order := cmp.Or(cmp.Compare(m.Side.Live, own.Live), cmp.Compare(m.Ring.Epoch, f.Ring.Epoch), cmp.Compare(own.First, m.Side.First))
 	switch {
@@ -256,6 +264,7 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		return rule("larger-side", Contest)
 	case order <= 0:
 		return rule("answered", Stay)
+	// The sender's side wins. The remaining cases decide whether this node may move there without an operator.
 	case m.Meeting || f.Peer(from).Requested:
 		return rule("explicit", ChangeSides)
 	case m.Listed && !repeated:

@@ -87,6 +87,8 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 			all = append(all, e)
 		}
 	}
+
+	// Earlier exits from the same ring are merged into the new one. Exits from other rings stay apart.
 	ring := message.Identity{}.With(ringIDs)
 	last := Exit{own, ring.RingIDs, epoch}
 	var exits []Exit
@@ -99,11 +101,12 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		slices.Sort(ids)
 		last = Exit{placement.Merge(last.Own, x.in(epoch)), slices.Compact(ids), epoch}
 	}
-	if last.Own != nil {
+	if last.Own != nil { // otherwise the node had no entry, so there is no exit to record
 		exits = append(exits, last)
 	} else {
 		epoch = p.Epoch
 	}
+
 	next := Past{RingIDs: all, Epoch: epoch, Exits: exits, ring: p.ring.With(all)}
 	for _, x := range exits {
 		next.Own = placement.Merge(next.Own, x.Own)

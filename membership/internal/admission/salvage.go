@@ -79,11 +79,14 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 	if part == nil || part == e {
 		return part
 	}
+
+	// The entry also has operations of other authors. Decide between the part and the whole entry.
 	for dot, op := range e.Ops() {
 		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
 			return part // the whole entry could put out a member of the side that has won a fork
 		}
 	}
+
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {

@@ -54,22 +54,26 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 	if leading {
 		return
 	}
+
 	byBucket := make(map[uint8][]V)
 	for _, v := range m.loose {
 		at := merkle.BucketOf(v.Key())
 		byBucket[at] = append(byBucket[at], v)
 	}
 	m.loose = nil
+
 	for _, at := range listed {
 		announced, wanted := m.want[at]
 		if !wanted {
 			continue
 		}
 		delete(m.want, at)
+
 		next := m.next.Clone()
 		next.SetBucket(at, byBucket[at])
 		exact := next.Branch(int(at / merkle.Fanout))[at%merkle.Fanout] == announced
-		// Another hash means that the bucket has changed again, or that a part of it was lost.
+		// Another hash means that the bucket has changed again, or that a part of it was lost. A lost part must not
+		// make members disappear, so an inexact bucket is taken only if it does not shrink the table.
 		m.exact = m.exact && exact
 		if exact || next.Len() >= m.next.Len() {
 			m.next = next

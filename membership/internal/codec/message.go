@@ -95,6 +95,7 @@ func appendAny(dst []byte, m message.Message) ([]byte, error) {
 	return wire.AppendValue(append(dst, kind), v)
 }
 
+// kindOf returns the kind byte of a message, and the value that encodes it. The kind is 0 for an unknown type.
 func kindOf(m message.Message) (kind byte, v any) {
 	switch m := m.(type) {
 	case *message.Probe:

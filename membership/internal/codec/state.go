@@ -57,19 +57,22 @@ func MarshalState(s effect.State) ([]byte, error) {
 func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
-	if err = whole(whole(whole(validEpoch(err, saved.Epoch), saved.Recs), saved.Entries), saved.PastRingIDs); err != nil {
+	err = validEpoch(err, saved.Epoch)
+	err = whole(err, saved.Recs)
+	err = whole(err, saved.Entries)
+	err = whole(err, saved.PastRingIDs)
+	for _, x := range saved.PastExits {
+		err = whole(err, []*placement.Entry{x.Own})
+	}
+	if err != nil {
 		return effect.State{}, err
 	}
 	if saved.Rec == nil {
 		return effect.State{}, errors.New("the node's own record is missing")
 	}
+
 	s.Ring, s.Rec, s.Epoch = saved.Ring, *saved.Rec, saved.Epoch
 	s.Past.Own, s.Past.RingIDs, s.Past.Epoch = saved.PastOwn, saved.PastRingIDs, saved.PastEpoch
-	for _, x := range saved.PastExits {
-		if err := whole(nil, []*placement.Entry{x.Own}); err != nil {
-			return effect.State{}, err
-		}
-	}
 	s.Past.Exits = saved.PastExits
 	s.Past.Arrival = saved.Arrival
 	if saved.JoinedAsSeed {

@@ -43,10 +43,13 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 		n.replica.Refuse(m.Entry, out)
 		return
 	}
+
+	// A claim from the other side of a fork is answered, and not merged.
 	if f.ContestsNotMember(from, m.Entry) {
 		n.contest(now, from, occasion{}, out)
 		return
 	}
+
 	n.takeTombstone(now, from, m.Entry, m.Ring.Epoch, out)
 	if l := n.leave; l != nil && l.own != nil {
 		n.confirmLeave(now, from, l.ticket, out) // the rejection shows that the sender knows of the leave
@@ -119,10 +122,14 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		event.Why = "both sides of a partition evicted; joining the larger side, through " + n.notifier
 	}
 	out.Emit(event)
+
+	// A node that may return rejoins through the member that has told it of the removal.
 	host := ""
 	if verdict.Action == admission.Rejoin && n.mesh.Peer(n.notifier).Up() {
 		host = n.notifier // other linked nodes may have been evicted together with this one
 	}
+
+	// An automatic meeting must not undo the removal. Nor may a return undo an operator's.
 	for _, m := range n.meetings.All() {
 		if m.Auto || m.Returning && op.Reason == placement.Removed {
 			n.meetings.End(now, m, effect.ErrRemoved, out)
@@ -135,6 +142,8 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	for _, m := range meetings {
 		links = append(links, m.Node)
 	}
+
+	// The reset clears n.stay, so the rest reads the copy.
 	before := n.stay
 	n.reset(now, effect.ErrOut, append(links, host), out)
 	if before.changing {

@@ -94,6 +94,7 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 		out.Finish(t, nil)
 		return t
 	}
+
 	others := n.replica.Size - 1
 	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2)), lonely: n.absent.Len() == others}
 	if n.mesh.Sparse() {
@@ -102,6 +103,8 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 	// Supersede the operations of an earlier stay in this ring too, or one of them could win over the
 	// leave.
 	known := placement.Merge(n.replica.Known(n.replica.ID), n.past.Entry(n.replica.Ring, nil))
+
+	// The tombstone is saved before it is announced, so that the node is still out after a crash.
 	n.write(now, []replica.Operation{{ID: n.replica.ID, Known: known, Op: placement.Op{Kind: placement.Tomb, Reason: placement.Left}}}, nil,
 		func(now time.Time, err error, out *effect.Output) {
 			if err != nil {

@@ -36,8 +36,9 @@ type seed struct {
 // parse validates the configured seeds, and returns their lookup functions.
 func (c *Config) parse() ([]seed, error) {
 	var seeds []seed
-	var fixed []string
+	var fixed []string // the addresses that need no lookup, which form one seed
 	for _, text := range c.Seeds {
+		// The name of a service, whose SRV records list the addresses.
 		name, isService := strings.CutPrefix(text, "srv:")
 		if !isService {
 			name, isService = strings.CutPrefix(text, "dns+srv:")
@@ -54,6 +55,8 @@ func (c *Config) parse() ([]seed, error) {
 			}})
 			continue
 		}
+
+		// An IP address or a host name, with a port.
 		host, port, ok := SplitAddr(text)
 		if !ok {
 			return nil, fmt.Errorf("seed %q: want a host and a port, such as %q", text, "db.example:7022")
@@ -70,6 +73,7 @@ func (c *Config) parse() ([]seed, error) {
 			}})
 		}
 	}
+
 	if len(fixed) > 0 {
 		seeds = append(seeds, seed{"", func(context.Context, *rand.Rand, func([]string)) ([]string, error) { return slices.Clone(fixed), nil }})
 	}
@@ -93,6 +97,8 @@ func discoverSeed(discover func(context.Context) ([]string, error)) seed {
 		addrs []string
 		err   error
 	}
+
+	// Only one goroutine looks a seed up, so running needs no lock.
 	results, running := make(chan result, 1), false
 	return seed{"Config.Discover", func(ctx context.Context, _ *rand.Rand, _ func([]string)) ([]string, error) {
 		if !running {
@@ -150,6 +156,8 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 	if len(records) == 0 {
 		return nil, err
 	}
+
+	// Choose the targets.
 	targets := make([]string, 0, len(records))
 	for _, r := range records {
 		if r.Target != "." { // "." means that the service is unavailable
@@ -160,6 +168,7 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 	rng.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
 	targets = targets[:min(len(targets), targetsMax)]
 
+	// Resolve them concurrently. While one lookup hangs, the addresses of the others are already reported.
 	found, errs := make([][]string, len(targets)), make([]error, len(targets))
 	done := make(chan int, len(targets))
 	for i, target := range targets {

@@ -182,12 +182,15 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 	if !a.stable(now, 0) {
 		return nil
 	}
+
+	// ahead is the number of members whose turns come before this node's.
 	// A flapping member may never run for long enough to take its turn.
 	ahead := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
 	needsLease := a.cfg.SplitBrain == LeaseStays && a.unreachable() > 0
 	if ahead > 0 && needsLease || !a.stable(now, a.turns(min(ahead, turnsMax))) {
 		return nil
 	}
+
 	overdue := a.activeTime(now).Add(-a.cfg.RemoveDownAfter - a.turns(ahead))
 	settled := a.activeTime(now).Add(-a.cfg.StableAfter) // a.calm does not cover a flapping member
 
@@ -197,6 +200,8 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		}
 		ops = a.appendEviction(ops, x)
 	}
+
+	// A side may evict only if the strategy for a split brain allows it, and a displaced process never does.
 	if len(ops) == 0 || a.replica.Detector.Displaced(now) || !a.cfg.SplitBrain.Allows(a.Tally(), a.cfg.Quorum) {
 		return nil
 	}

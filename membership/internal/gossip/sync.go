@@ -17,6 +17,8 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 	if p == nil || g.replica.Alone() {
 		return
 	}
+
+	// The digest of the entries also shows whether the peer is in this ring.
 	switch {
 	case d.Placement == 0:
 		p.Unidentified = true // it became standalone while it was linked
@@ -28,6 +30,7 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 		g.mesh.RepeatHello(now, p, d.Placement == 0, out)
 		return
 	}
+
 	mine := g.replica.Digest()
 	if d.Placement == mine.Placement {
 		g.mesh.Confirm(now, p)

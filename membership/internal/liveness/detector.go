@@ -172,6 +172,7 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 	}
 	d.tickProbes(out)
 	d.tickIndirect(out)
+
 	for d.timers.next() <= d.now {
 		switch t := d.timers.take(); t.task {
 		case look:
@@ -186,13 +187,18 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 			}
 		}
 	}
+
+	// Once in each round, recover some health, and start the next probe.
 	if d.turn <= d.now {
 		if d.elapsed(d.ailed, healthFor) {
 			d.adjustHealth(-1)
 		}
 		d.checkIsolation(out)
 		d.nextTurn(out)
-		d.turn = d.now + d.cfg.Period + d.phase - time.Duration(d.count()%steps)*d.cfg.Period/steps
+
+		// The next turn comes at this member's phase within the next round of the shared clock.
+		intoRound := time.Duration(d.count()%steps) * d.cfg.Period / steps
+		d.turn = d.now - intoRound + d.cfg.Period + d.phase
 	}
 }
 

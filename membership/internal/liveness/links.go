@@ -62,6 +62,9 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 	if p == nil || !p.watched || p.linked || d.status(node) >= Down {
 		return
 	}
+
+	// Without hard evidence, only a probe can decide. A broken link is also dialed again, because the next dial may be
+	// refused.
 	if !refused || !p.broke {
 		if p.broke && p.redials < redialsMax {
 			p.redials++
@@ -75,6 +78,7 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 		}
 		return
 	}
+
 	p.broke, p.refused = false, true
 	// The first quorum in rank order reports at once. The others follow in turn, if still
 	// needed.

@@ -91,6 +91,8 @@ func (d *Detector) probe(node string, round bool, out *Output) {
 // also PingReqs. If there is no link to the node, it dials, and relies on indirect probes.
 func (d *Detector) try(p *probe, out *Output) {
 	quarter := d.scaled(d.cfg.Period / 4)
+
+	// Without a link, dial and ask the helpers, once. Up sends the first ping if the dial succeeds.
 	peer := d.peers.byNode[p.node]
 	if peer == nil || !peer.linked {
 		if p.asked < 0 {
@@ -100,8 +102,12 @@ func (d *Detector) try(p *probe, out *Output) {
 		p.due = min(d.now+quarter, p.end)
 		return
 	}
+
+	// The first ping has its own sequence number, so that its ack gives an unambiguous round-trip time.
 	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
 	p.pings++
+
+	// After a quarter of a Period the helpers are asked too, except so late that their replies would miss the end.
 	switch {
 	case p.pings == 1:
 		p.due = d.now + d.timeout(peer)
@@ -168,13 +174,14 @@ func (d *Detector) correct(r *Rec, out *Output) {
 // sendPingReqs sends PingReqs to up to helpersMax linked members, and returns their number. It scans
 // from a random peer, and prefers members in distinct zones.
 func (d *Detector) sendPingReqs(p *probe, out *Output) int {
-	var zones [helpersMax]string
-	var spare [helpersMax]string
+	var zones [helpersMax]string // of the helpers that were asked
+	var spare [helpersMax]string // helpers that add no zone, and are asked only if too few others exist
 	asked, spared := 0, 0
 	send := func(to string) {
 		out.Sends = append(out.Sends, Send{to, &PingReq{Seq: p.seq + 1, Target: p.node}})
 		asked++
 	}
+
 	n := len(d.peers.turns)
 	from := d.rng.IntN(max(n, 1))
 	for i := 0; i < min(n, 8*helpersMax) && asked < helpersMax; i++ {
@@ -245,18 +252,21 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	d.align(m.Round)
 	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)
-	if i < 0 {
+	if i < 0 { // it may answer a ping that this member sent as a helper
 		d.forwardAck(from, m, out)
 		d.learnAll(m.Recs, out)
 		return
 	}
+
 	p := d.probes[i]
 	d.probes = slices.Delete(d.probes, i, i+1)
 	d.heal()
 	d.noteReach(m.Reach)
+
+	// An ack that came through a helper shows that the node is alive, but not that the direct path works.
 	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
 		peer.astray, peer.failures = 0, 0
-		if p.seq == m.Seq {
+		if p.seq == m.Seq { // the ack of a repeated ping would give a false round-trip time
 			d.measure(peer, d.now-p.began)
 		}
 	} else if peer != nil {

@@ -72,12 +72,16 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 		d.recs.Set(r)
 		return true
 	}
+
+	// A suspicion of this very run is refuted with a higher incarnation.
 	own := r.UID == d.self.UID && r.Born == d.self.Born
 	if own && r.Epoch == d.self.Epoch && r.Status != Left {
 		d.adjustHealth(1)
 		d.renew(r.Inc, *d.self, out)
 		return false
 	}
+
+	// Any other record comes from an earlier run or from a duplicate, and is superseded with a higher epoch.
 	if r.Epoch >= epochMax {
 		return false
 	}

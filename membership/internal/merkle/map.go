@@ -126,15 +126,7 @@ func search[V Item](bucket []V, key string) (int, bool) {
 // bucket).
 func (m *Map[V]) Set(v V) {
 	at := BucketOf(v.Key())
-	b, i := int(at/Fanout), int(at%Fanout)
-	root, branch := &node[*node[[]V]]{}, &node[[]V]{}
-	if m.root != nil {
-		*root = *m.root
-	}
-	if root.child[b] != nil {
-		*branch = *root.child[b]
-	}
-	old, change := branch.child[i], v.Hash() // change is XORed into every sum above the item
+	old, change := m.Bucket(at), v.Hash()
 	j, there := search(old, v.Key())
 	var bucket []V
 	if there {
@@ -148,12 +140,7 @@ func (m *Map[V]) Set(v V) {
 		copy(bucket[j+1:], old[j:])
 		m.count++
 	}
-	branch.child[i], root.child[b], m.root = bucket, branch, root
-	branch.used |= 1 << i
-	root.used |= 1 << b
-	branch.sums[i] ^= change
-	root.sums[b] ^= change
-	m.sum ^= change
+	m.replace(at, bucket, change)
 }
 
 // Delete removes the item of a key, if there is one. It costs as much as [Map.Set].
@@ -164,12 +151,7 @@ func (m *Map[V]) Delete(key string) {
 	if !there {
 		return
 	}
-	b, i, change := at/Fanout, at%Fanout, old[j].Hash()
-	root, branch := *m.root, *m.root.child[b]
-	branch.child[i], root.child[b], m.root = slices.Concat(old[:j], old[j+1:]), &branch, &root
-	branch.sums[i] ^= change
-	root.sums[b] ^= change
-	m.sum ^= change
+	m.replace(at, slices.Concat(old[:j], old[j+1:]), old[j].Hash())
 	m.count--
 }
 

@@ -27,6 +27,8 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 			linked++
 		}
 	}
+
+	// A full mesh floods on every link to a member, and so does a node that lacks half of its neighbors.
 	if !m.around.sparse || 2*linked <= wanted {
 		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
@@ -37,6 +39,8 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 			next = append(next, id)
 		}
 	}
+
+	// The function reports the peers to omit.
 	return slices.DeleteFunc(slices.Clone(m.peers.active), func(p *Peer) bool {
 		switch {
 		case !p.Member():

@@ -74,8 +74,9 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	if !m.replica.Seen(id) { // the record may have been collected
 		m.Disagree(id)
 	}
+
 	switch {
-	case p.Up() || p.kept():
+	case p.Up() || p.kept(): // there is nothing to dial
 		m.keep(p, out)
 		if p.Up() && p.Unidentified {
 			m.Welcome(id, 0, out)
@@ -144,6 +145,9 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 		if p.intent == idle || p.intent == held {
 			continue
 		}
+
+		// A change is due once membership has been calm, or has been deferred for too long. A dial also waits for its
+		// own time.
 		at := m.calm.Add(m.cfg.Period / 4)
 		if latest := p.since.Add(linkDelayMax * m.cfg.Period); latest.Before(at) {
 			at = latest
@@ -154,6 +158,7 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 		if hurry {
 			at = now
 		}
+
 		switch {
 		case at.After(now):
 			m.next = timer.Earlier(m.next, at)
@@ -210,12 +215,14 @@ func (m *Mesh) DialEntryAddr(u replica.Member, out *effect.Output) {
 func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Output) {
 	id := c.New.Node
 	if c.Old == nil || c.Old.Epoch != c.New.Epoch {
-		m.forgetFork(id)
+		m.forgetFork(id) // the finding concerned an earlier run
 	}
 	e := m.replica.Entry(id)
 	if id == m.replica.ID || !e.Present(m.replica.Policy()) {
 		return
 	}
+
+	// A kept link follows the member's record.
 	if p := m.peers.get(id); p != nil && p.kept() {
 		_, op := e.Winner(m.replica.Policy())
 		before := op.Addr // the only known address if it had no record
@@ -234,6 +241,8 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 	if c.Old == nil && !isDown && m.around.sparse {
 		m.consider(now, id, out)
 	}
+
+	// The rest concerns a member that has gone down or has returned.
 	if isDown == m.absent.Has(id) {
 		if !isDown && c.Old != nil && c.Old.Epoch != c.New.Epoch {
 			m.absent.Restarted(now, id)

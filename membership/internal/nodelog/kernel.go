@@ -23,6 +23,7 @@ type kernelHandler struct {
 
 // Handle implements [slog.Handler].
 func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
+	// Copy the record with "node" renamed, and note what it is about.
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	var peer, server, pool string
 	var essential bool

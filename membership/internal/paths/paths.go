@@ -153,6 +153,8 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		delete(t.byID, e.Node)
 		return
 	}
+
+	// The first failure of a member's run begins a series. The member is reported once that has lasted long enough.
 	p, wait := t.pathToLocked(e.Node), unreachableAfter*t.cfg.Period
 	switch {
 	case p.failing.IsZero() || p.epoch != r.Epoch:
@@ -162,6 +164,7 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		p.via, p.reported = "", true
 		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Unreachable, Addr: e.Addr, Why: e.Err.Error()})
 	}
+
 	if errors.Is(e.Err, transport.ErrRefused) {
 		p.closed++
 		if p.closed == proxiedAfter {

@@ -120,6 +120,7 @@ func ParseEntry(data []byte) (*Entry, error) {
 	return newEntry(id, ops), nil
 }
 
+// parseOp decodes the output of appendOp, as an operation on the entry of id.
 func parseOp(data []byte, id string) (Op, error) {
 	r := reader{rest: data}
 	op := Op{Reason: Reason(r.uint(1, uint64(Evicted)))}
@@ -128,6 +129,8 @@ func parseOp(data []byte, id string) (Op, error) {
 	if op.By = r.string(MaxIDLen); op.By == id {
 		op.By = id // one copy in memory
 	}
+
+	// The reason determines which fields follow.
 	if op.Kind == Present {
 		op.Weight = uint16(r.uint(0, math.MaxUint16))
 		op.Addr = r.string(MaxAddrLen)
@@ -143,6 +146,7 @@ func parseOp(data []byte, id string) (Op, error) {
 			Policy: Policy(r.uint(0, uint64(RemoveWins))),
 		}
 	}
+
 	op.More = More(r.rest)
 	if r.bad || !op.More.valid(id) {
 		return Op{}, fmt.Errorf("operation of %d bytes: %w", len(data), ErrEncoding)

@@ -53,6 +53,8 @@ func (m More) With(f Field, value string) More {
 			fields = appendString(append(fields, byte(f)), value)
 		}
 	}
+
+	// Copy the other fields, and put f at its place in the order of the tags.
 	added := false
 	for tag, old := range m.all {
 		if !added && tag >= f {

@@ -93,6 +93,7 @@ type Settings struct {
 // normal returns op with its inapplicable fields cleared, so that equal operations have one
 // encoding.
 func (op Op) normal(id string) Op {
+	// The reason determines the kind. An operation without a reason gets the usual one of its kind.
 	switch {
 	case op.Reason != 0:
 		op.Kind = op.Reason.kind()
@@ -101,6 +102,7 @@ func (op Op) normal(id string) Op {
 	default:
 		op.Kind, op.Reason = Present, Inserted
 	}
+
 	if op.Kind == Tomb {
 		op.Weight, op.Addr = 0, ""
 	}

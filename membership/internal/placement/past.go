@@ -114,9 +114,9 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 	past, recorded := e.pastOf(author)
 	for dot := range e.Context().Dots() {
 		switch i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor }); {
-		case i >= 0:
+		case i >= 0: // a kept author has superseded only its own earlier operations
 			dot.Count = kept[i].Count - 1
-		case recorded:
+		case recorded: // of any other author, the kept operations have recorded what they have seen
 			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])
 		case !author(dot.Actor):
 			continue
@@ -125,6 +125,7 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 			_, _ = superseded.Witness(dot, 0)
 		}
 	}
+
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {
 		_, _ = part.Put(&superseded, dot.Actor, ops[dot])

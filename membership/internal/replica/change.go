@@ -25,7 +25,6 @@ type Changes struct {
 // Operations validates c and translates it into operations on this node's table. It omits
 // changes that would have no effect.
 func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
-
 	for _, m := range c.Insert {
 		if known := r.Known(m.ID); !known.Present(r.Policy()) {
 			ops = append(ops, r.presentOp(known, m, placement.Inserted))
@@ -47,6 +46,8 @@ func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
 			ops = append(ops, Operation{ID: id, Known: known, Op: placement.Op{Kind: placement.Tomb, Reason: placement.Removed}})
 		}
 	}
+
+	// An ID that the table has never had counts toward its limit.
 	fresh := 0
 	for _, o := range ops {
 		if err := placement.Check(o.ID, o.Op); err != nil {

@@ -8,14 +8,18 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// Announce appends the events of an entry that changed.
+// Announce appends the events of an entry that changed. was and is report whether its node was a member before and
+// after. old may be nil.
 func (r *Replica) Announce(old, cur *placement.Entry, was, is bool, out *effect.Output) {
 	_, op := cur.Winner(r.Policy())
 	e := effect.Event{Node: cur.Key(), By: op.By, Reason: op.Reason, Weight: op.Weight, Entry: cur}
+
+	// An entry with several operations has concurrent ones.
 	if cur.Len() > 1 && (old == nil || old.Len() != cur.Len()) {
 		e.Kind = effect.Conflict
 		out.Emit(e)
 	}
+
 	switch {
 	case is && !was:
 		e.Kind = effect.Entered

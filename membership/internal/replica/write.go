@@ -50,6 +50,7 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 		return nil, err
 	}
 	r.settleAuthor(ops, reserved)
+
 	entries := make([]*placement.Entry, len(ops))
 	for i, o := range ops {
 		o.Op.By = r.ID
@@ -63,6 +64,7 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 		}
 		entries[i] = r.Author.Write(now, known, o.ID, o.Op)
 	}
+
 	for _, e := range entries {
 		if !r.Authorized(e) { // an operator has used the maximum timestamp
 			return nil, fmt.Errorf("other members would reject the change as unauthorized: %w", effect.ErrUnsigned)

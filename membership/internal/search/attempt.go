@@ -109,7 +109,7 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
-	if o.Node != "" {
+	if o.Node != "" { // the meeting may have changed the node's ring
 		m.filter = nil
 	}
 
@@ -130,6 +130,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		a.at.self = o.Self || keepsSelf
 	}
 
+	// An alias is an address that differs from the one which its node advertises. It may be that of a load balancer, so
+	// it is dialed repeatedly to find the other nodes behind it.
 	alias := o.Self && a.Addr != m.cfg.Addr
 	if o.Err == nil && o.Rec != nil {
 		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}

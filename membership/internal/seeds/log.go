@@ -99,6 +99,7 @@ func (s *seeker) trackRejection(r seedResult, alone bool) bool {
 		delete(s.rejected, r.Addr)
 		return false
 	}
+
 	series := s.rejected[r.Addr]
 	if series == nil {
 		series = &rejection{since: time.Now()}

@@ -58,6 +58,8 @@ func failed(op, path string, err error) *Error {
 	case errors.As(err, &l):
 		err = l.Err
 	}
+
+	// Give the causes that a user can remedy their own advice.
 	e := &Error{Op: op, Path: path, Err: err, Help: "check the disk, or give this node another directory"}
 	var version *VersionError
 	switch {

@@ -52,6 +52,7 @@ func Open(dir string, disk Disk) (*Store, Found, error) {
 		return nil, Found{}, failed("lock", path, err)
 	}
 	s.lock = lock
+
 	found, err := s.load()
 	// A power failure during a rename can leave one file with both names. Remove the temporary
 	// name, or the next Save would overwrite that state.
@@ -173,6 +174,8 @@ func (s *Store) load() (Found, error) {
 		c.err = err
 		files[i] = c
 	}
+
+	// Use the valid file with the higher sequence number.
 	if files[0].err != nil || files[1].err == nil && files[1].seq > files[0].seq {
 		s.at = 1
 	}
