@@ -33,6 +33,7 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		}
 	}
 
+	// Every store is checked for the dangers of a removal. The replicas are shown for the one with the most copies.
 	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
@@ -99,6 +100,7 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 		return err
 	}
 
+	// Add up the ranges that lack a running majority, and lose for good a replica that might have restored it.
 	share := 0.0
 	for r, replicas := range ranges {
 		running, abandoned := 0, false
