@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
+	"github.com/clusterluck/clusterluck/membership/replicated/internal/witness"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -128,5 +130,20 @@ func TestExportTakesEachRecordFromOnePage(t *testing.T) {
 		if export(); time.Since(start) > 2*clockPatience {
 			c.Errorf("the export has taken %v without n2", time.Since(start))
 		}
+	})
+}
+
+// A restored replica answers until it knows of its restore, and the caller then discards the reply.
+func TestListingIgnoresThePageOfARestoredDisk(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		c.setKeys("k", 3, "1")
+		elapse(time.Second)
+		c.delayLink("n2", "n1", 20*time.Millisecond)
+
+		// Only n1 has seen the run that n3 has forgotten.
+		m := c.store("n1").member.Load()
+		forgotten := disk.Origin{Disk: c.diskOf("n3"), Mark: witness.Mark{Run: 1, Commit: 1 << 40}}
+		m.disk.Note(m.view().FenceOf(views.Replica{}), forgotten)
+		c.wantKeys("n1", "k0", "k1", "k2")
 	})
 }

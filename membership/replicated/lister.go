@@ -104,7 +104,7 @@ func (r *lister) gather(l limit, s *views.Span) (answers[disk.ListReply], error)
 	}
 
 	hasLapsed := slices.ContainsFunc(pages.answers, func(a answer[disk.ListReply]) bool {
-		return slices.Contains(a.reply.Between(r.from, views.PositionKey(s.To)).Lapsed, true)
+		return a.err == nil && slices.Contains(a.reply.Between(r.from, views.PositionKey(s.To)).Lapsed, true)
 	})
 	if hasLapsed {
 		r.metExpired = true
