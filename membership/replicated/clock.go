@@ -101,7 +101,7 @@ var errOtherClock = errors.New("the caller's clock differs from the store's")
 type clockCheck struct {
 	expected uint64 // the store's clock when the request was sent, by its caller's estimate; 0 checks nothing
 	arrived  uint64 // the member's clock when the request arrived
-	offset   int64  // of the store's clock from the member's, once verify has run
+	offset   int64  // of the store's clock from the member's; the caller's estimate, until it is measured
 }
 
 func (c *clockCheck) callerOffset() int64 { return int64(c.expected - c.arrived) }
@@ -112,7 +112,11 @@ func (c *clockCheck) verify(l limit, m *member, v *activeView, stored []byte) er
 	if c == nil || c.expected == 0 {
 		return nil
 	}
-	c.offset = m.storeOffset(l, v, stored, c.callerOffset())
+	offset, measured := m.storeOffset(l, v, stored, c.callerOffset())
+	if !measured {
+		return errAgain // the next read measures a quorum
+	}
+	c.offset = offset
 	if difference := c.offset - c.callerOffset(); max(difference, -difference) > clockTolerance {
 		return errOtherClock
 	}
@@ -134,15 +138,19 @@ func (c *clockCheck) stamp(m *member, reply keyReply, err error) (keyReply, erro
 func (m *member) storeOffsetAt(ctx context.Context, key string, caller int64) int64 {
 	v := m.view()
 	stored, _ := v.Locate(key)
-	return m.storeOffset(newLimit(ctx), v, stored, caller)
+	offset, _ := m.storeOffset(newLimit(ctx), v, stored, caller)
+	return offset
 }
 
 // storeOffset returns the amount by which the store's clock for a storage key is ahead of the node's. It must follow
 // a read of that key, whose replies have measured a quorum. It sends messages only after a clock has changed.
 // caller is the offset by the estimate of the request's caller, which breaks a tie.
-func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64) int64 {
+//
+// A changed offset voids the others, even those of that read. If no quorum could be measured again, the only clock
+// that is left may be the wrong one. The result is then caller, and measured is false.
+func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64) (offset int64, measured bool) {
 	if !m.clocks.load().differ {
-		return 0
+		return 0, true
 	}
 
 	g := v.ReplicasOf(stored)
@@ -151,7 +159,10 @@ func (m *member) storeOffset(l limit, v *activeView, stored []byte, caller int64
 	if tied := medianNear(ofReplicas, math.MinInt64) != medianNear(ofReplicas, math.MaxInt64); tied {
 		table = m.measureClocks(l, v, &views.Group{All: v.Sorted}, stored)
 	}
-	return table.median(g.All, caller)
+	if !g.MetBy(func(r views.Replica) bool { return table.nodes[r.Node].current }) {
+		return caller, false
+	}
+	return table.median(g.All, caller), true
 }
 
 // measureClocks reads a storage key from the nodes of g if some offset of theirs is not current, and returns the table.

@@ -183,3 +183,31 @@ func TestCreationSurvivesAPowerFailure(t *testing.T) {
 		}
 	})
 }
+
+// A member of the previous release ignores LastTight, so it would store a value or a tombstone without the stamp that
+// protects it from the reclamation after a tight view.
+func TestNoViewIsTightWhileAReplicaDoesNotKnowTheRule(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		m := c.store("n1").member.Load()
+		v := m.view()
+		poll := m.poll(c.Context(), v, nil)
+		full := poll.answers["n3"]
+		full.Passed, full.Failing, full.Full = 0, true, true
+		poll.answers["n3"] = full
+
+		nextIsTight := func() bool {
+			l := &leader{member: m, v: v, passed: make(map[views.Replica]bool)}
+			next, due := l.nextView(poll, v.New, l.replicasOfNew(poll, v.New))
+			return due && next.Tight()
+		}
+		if !nextIsTight() {
+			t.Error("a full replica gets no tight view")
+		}
+
+		s := poll.answers["n2"]
+		poll.answers["n2"] = status{Status: disk.Status{Format: s.Format, Disk: s.Disk, Passed: s.Passed, Synced: s.Synced}}
+		if nextIsTight() {
+			t.Error("the next view is tight, although n2 has answered like the previous release")
+		}
+	})
+}

@@ -45,14 +45,16 @@ func onClockOf(s *Store, deadline time.Time) time.Time {
 	return deadline.Add(s.pace.skew)
 }
 
-// canTranslate reports false for a member whose clock is wrong, until it has had answers from two others. Before
-// that nothing tells it which clock is right.
-func canTranslate(s *Store) bool {
-	m := s.member.Load()
-	if m == nil || s.pace.skew == 0 {
+// canTranslate reports false for a member whose clock is wrong, until one of its calls has found the store's clock.
+// Before that nothing tells it which clock is right, if only one other member answers.
+func canTranslate(ctx context.Context, s *Store) bool {
+	if isClient := s.storage == nil; isClient || s.pace.skew == 0 {
 		return true
 	}
-	return m.clocks.load().median(nil, 0) != 0
+	if s.offset.Load() == 0 {
+		_, _, _ = s.GetEntry(ctx, "clock")
+	}
+	return s.offset.Load() != 0
 }
 
 // A renewal is a call of Extend.
@@ -76,7 +78,7 @@ func (l *ledger) hasExpiredLocked(key string, w *write, start time.Time) bool {
 
 // extend calls Extend, and records its promise.
 func (l *ledger) extend(ctx context.Context, s *Store, key string, deadline time.Time) {
-	if !canTranslate(s) {
+	if !canTranslate(ctx, s) {
 		return
 	}
 	r, began := &renewal{deadline: deadline.Truncate(time.Millisecond)}, l.tick()
