@@ -107,14 +107,16 @@ func TestDeletionsSucceedInTheCommitOfRefusedWrites(t *testing.T) {
 		c.fillUp("n1")
 		m, data := c.store("n1").member.Load(), c.storages["n1"].image()
 
-		// One batch of merges deletes the old keys, and adds large values.
+		// One batch of merges deletes the old keys, and adds so many large values that half of it has no room either.
 		var ops []disk.Operation
 		for i := range 4 {
-			old, added := []byte(c.storageKey(fmt.Sprint("old", i))), []byte(c.storageKey(fmt.Sprint("new", i)))
+			old := []byte(c.storageKey(fmt.Sprint("old", i)))
 			var r record.Record
 			c.ok(r.Merge(data.record(old)))
 			r[0].Value = make([]byte, 1000)
-			ops = append(ops, disk.Operation{Key: added, Record: r.Encode()})
+			for j := range 3 {
+				ops = append(ops, disk.Operation{Key: []byte(c.storageKey(fmt.Sprint("new", i, j))), Record: r.Encode()})
+			}
 			r[0].Value = nil
 			ops = append(ops, disk.Operation{Key: old, Record: r.Encode()})
 		}
