@@ -112,11 +112,10 @@ func (c *clockCheck) verify(l limit, m *member, v *activeView, stored []byte) er
 	if c == nil || c.expected == 0 {
 		return nil
 	}
-	offset, measured := m.storeOffset(l, v, stored, c.callerOffset())
-	if !measured {
+	var measured bool
+	if c.offset, measured = m.storeOffset(l, v, stored, c.callerOffset()); !measured {
 		return errAgain // the next read measures a quorum
 	}
-	c.offset = offset
 	if difference := c.offset - c.callerOffset(); max(difference, -difference) > clockTolerance {
 		return errOtherClock
 	}

@@ -65,7 +65,7 @@ func (q keyRequest) replacesAll(op string) bool {
 // forward sends one of keyOps. It gives the request a lease if it needs one, and repeats it while that lapses.
 func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	if !q.replacesAll(op) {
-		return g.ask(ctx, op, q)
+		return g.ask(ctx, answerTimeout, op, q)
 	}
 
 	l := newLimit(ctx)
@@ -94,7 +94,7 @@ func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) 
 	stop := context.AfterFunc(l.ctx, func() { time.AfterFunc(time.Until(end), func() { close(call.done) }) })
 	defer stop()
 
-	reply, err := g.call[keyReply](call, op, q)
+	reply, err := g.call[keyReply](call, answerTimeout, op, q)
 	switch {
 	case err == nil:
 		g.noteClocks(reply.Clocks, time.Since(sent))
@@ -104,7 +104,8 @@ func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) 
 	return reply, err
 }
 
-// A delayedContext ends when done is closed, which must follow the end of its parent.
+// A delayedContext ends when done is closed, which must follow the end of its parent. A timer of its own would not
+// do: it could fire just before that of the parent, and the call would then fail without the caller's error.
 type delayedContext struct {
 	context.Context
 	done chan struct{}

@@ -194,7 +194,7 @@ func TestLateWriteReplacesNoWaitingWrite(t *testing.T) {
 		// The member never learns that the caller has given up.
 		late := keyRequest{Key: []byte("k"), Values: []timedValue{{Data: []byte("late")}}, Lease: new(m.readClocks())}
 		time.AfterFunc(time.Second, func() {
-			_, _ = client.access.Load().backend.(*forwarder).gateway(member).ask(c.Context(), opSet, late)
+			_, _ = client.access.Load().backend.(*forwarder).gateway(member).ask(c.Context(), answerTimeout, opSet, late)
 		})
 		c.ok(c.store(member).Set(c.Context(), "k", []byte("later")))
 		c.want(member, "k", "later")
