@@ -133,12 +133,14 @@ func (a Admin) Import(ctx context.Context, kind string, items []Item[any], o Imp
 func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([]Imported, error) {
 	results := make([]Imported, 0, len(items))
 	for len(results) < len(items) {
+		// An item that cannot be sent gets its own error, and the others continue.
 		var refused error
 		q.States, refused = nextBatch(q.Kind, items[len(results):])
 		if refused != nil {
 			results = append(results, Imported{Err: refused})
 			continue
 		}
+
 		r, err := admin.Client(a).Do(ctx, importEvent(q.States), q)
 		if errors.Is(err, transport.ErrTooLarge) && len(q.States) == 1 {
 			results = append(results, Imported{Err: fmt.Errorf("%w: %v", ErrStateTooLarge, err)})
@@ -147,6 +149,7 @@ func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([
 		if err != nil {
 			return results, err
 		}
+
 		if len(r.Results) != len(q.States) {
 			return results, fmt.Errorf("%w: got %d results for %d states", genserver.ErrBadReply, len(r.Results), len(q.States))
 		}

@@ -24,16 +24,19 @@ func isolate[Req, Rep any](k *transport.Kernel, fn serveFunc[Req, Rep]) serveFun
 	if !copyReq && !copyRep {
 		return fn
 	}
+
 	return func(ctx context.Context, from genserver.From, req Req) (rep Rep, err error) {
-		if !isLocal(from) {
+		if !isLocal(from) { // the network has copied it
 			return fn(ctx, from, req)
 		}
+
 		if copyReq {
 			req, err = deepCopy(k, req)
 			if err != nil {
 				return rep, fmt.Errorf("%w: %v", transport.ErrBadRequest, err)
 			}
 		}
+
 		rep, err = fn(ctx, from, req)
 		if err != nil || !copyRep {
 			return rep, err

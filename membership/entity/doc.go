@@ -61,6 +61,18 @@
 // [Kind.Get] reads a state without waiting for its entity, and [Kind.Scan] lists all states.
 // An [Admin] inspects entities without knowing their types.
 //
+// # The path of a call
+//
+// [Method.Call] finds the host that owns the key, and sends it the request. If the entity
+// is dormant, the host first starts its server. One run of that server, until it stops
+// again, is an activation.
+//
+// The activation loads the state if it has none, runs the handler in a [Tx], and encodes
+// the new state. In memory mode the run then commits at once. In store mode the host
+// writes the state with a compare-and-swap, and holds the reply until that write succeeds.
+// The write includes a receipt of the call, so the caller can repeat a call whose reply
+// was lost: the entity answers from the receipt, and does not run the handler again.
+//
 // # Store mode
 //
 // With Kind.Store, which service.HostWithStore sets, no reply leaves before the state that it

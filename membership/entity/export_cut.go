@@ -37,6 +37,8 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 	c.states = make(map[string]map[string]bool)
 	defer c.hold.release()
 
+	// Let the pending messages finish, and then suspend delivery, so that no message takes effect while the states are
+	// read.
 	err := x.awaitMessages(ctx, inMemory)
 	if err == nil {
 		err = c.begin(ctx)
@@ -47,6 +49,7 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 		return cmp.Or(x.scanKinds(ctx, inMemory), err)
 	}
 
+	// Export the states, and then the messages.
 	x.advance = c.hold.advance
 	defer func() { x.advance = nil }()
 	for _, kind := range inMemory {
@@ -120,6 +123,8 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return c.emit(row)
 	}
 
+	// The states are emitted in batches. Before each, the journal is read, so that a key which has sent a message since
+	// the cut is exported as it was before.
 	var batch []admin.ExportedRow
 	var size int
 	flush := func() error {

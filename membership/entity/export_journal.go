@@ -73,6 +73,7 @@ func (j *exportJournal) update(ctx context.Context) error {
 		return err
 	}
 
+	// The entries are added only now, by one goroutine.
 	var complete []*journalSource
 	for i, s := range j.sources {
 		if errs[i] != nil {

@@ -25,6 +25,8 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 		if err != nil {
 			return err
 		}
+
+		// A hop ends once none of its messages is pending. The messages that they have sent form the next hop.
 		if isComplete {
 			maps.DeleteFunc(awaited, func(id string, _ bool) bool { return !pending[id] })
 		}
@@ -55,6 +57,7 @@ func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[st
 			return nil, false, fmt.Errorf("kind %q: %w", kind, err)
 		}
 
+		// A message that cannot be delivered now is not worth waiting for.
 		stuck := 0
 		for _, row := range rows {
 			if _, known := closed[row.Kind]; !known {
@@ -67,7 +70,7 @@ func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[st
 				ids[row.ID] = true
 			}
 		}
-		isComplete = isComplete && len(rows)-stuck < MaxAdminRows
+		isComplete = isComplete && len(rows)-stuck < MaxAdminRows // otherwise the listing may have been cut short
 	}
 	return ids, isComplete, nil
 }

@@ -31,6 +31,7 @@ func (p presence) has(r ref) bool {
 // busy reports whether another transaction has locked the row.
 func (p presence) busy(r ref) bool { return p.has(r) && !p[r] }
 
+// apply locks the rows of the batch, drops the writes that conflict or are blocked, and writes the others.
 func (b *batch) apply() error {
 	// The states come first. Their shard then decides a two-phase commit, and a snapshot that is taken
 	// after their locks has the latest alarms and documents.
@@ -40,6 +41,7 @@ func (b *batch) apply() error {
 	if err := b.lockDependents(); err != nil {
 		return err
 	}
+
 	var now int64
 	if slices.ContainsFunc(b.writes, needsTime) {
 		var err error
@@ -47,6 +49,7 @@ func (b *batch) apply() error {
 			return err
 		}
 	}
+
 	if err := b.writeStates(now); err != nil {
 		return err
 	}
@@ -65,6 +68,8 @@ func needsTime(w *sqlbase.Write) bool {
 	return createsOrDeletes || len(w.Send) > 0
 }
 
+// lockStates locks the states that the writes expect. It removes from the batch the writes that conflict, and postpones
+// those whose row another transaction has locked.
 func (b *batch) lockStates() error {
 	var expected, others []ref
 	for _, w := range b.writes {
@@ -76,6 +81,8 @@ func (b *batch) lockStates() error {
 	if err != nil {
 		return err
 	}
+
+	// SKIP LOCKED omits a locked row as it does a missing one. A read without a lock tells them apart.
 	for _, w := range b.writes {
 		if locked[string(w.ID[:])] == 0 {
 			others = append(others, stateRef(w.ID[:]))
@@ -90,13 +97,14 @@ func (b *batch) lockStates() error {
 	if err != nil {
 		return err
 	}
+
 	var kept []*sqlbase.Write
 	for _, w := range b.writes {
 		lockedVersion := locked[string(w.ID[:])]
 		unlockedVersion := unlocked[string(w.ID[:])]
 		switch {
 		case max(lockedVersion, unlockedVersion) != w.Old: // a conflict
-		case unlockedVersion > 0:
+		case unlockedVersion > 0: // the row exists, but could not be locked
 			w.Postpone(b.rowLock(statesTable))
 		default:
 			kept = append(kept, w)
@@ -121,12 +129,14 @@ func (b *batch) lockDependents() (err error) {
 	if len(queued)+len(documents) == 0 {
 		return nil
 	}
+
 	if b.queued, err = b.lockExisting(queueTable, queued, skipLocked); err != nil {
 		return err
 	}
 	if b.documents, err = b.lockExisting(docsTable, documents, skipLocked); err != nil {
 		return err
 	}
+
 	var kept []*sqlbase.Write
 	missing := func(r ref) bool { return !b.queued.has(r) }
 	for _, w := range b.writes {
@@ -170,6 +180,7 @@ func (c conn) lockExisting(t table, refs []ref, mode lockMode) (presence, error)
 	return p, err
 }
 
+// writeStates writes the states, and sets the version of each write.
 func (b *batch) writeStates(now int64) error {
 	var created, swapped, committed [][]any
 	for _, w := range b.writes {
@@ -191,6 +202,8 @@ func (b *batch) writeStates(now int64) error {
 			committed = append(committed, row)
 		}
 	}
+
+	// A new row is inserted without an upsert, so that a concurrent creation fails instead of being overwritten.
 	switch err := b.insert(statesTable, created, ""); {
 	case number(err) == duplicateEntry:
 		return errRaced
@@ -206,6 +219,7 @@ func (b *batch) writeStates(now int64) error {
 	return b.insert(statesTable, committed, statesTable.replace)
 }
 
+// writeDocuments writes the documents. If the table rejects any, it records them in b.rejected.
 func (b *batch) writeDocuments() error {
 	var documents []document
 	for _, w := range b.writes {
@@ -233,6 +247,7 @@ func (b *batch) writeDocuments() error {
 	return err
 }
 
+// writeQueue deletes the consumed messages, sets or deletes the alarms, and inserts the sent messages.
 func (b *batch) writeQueue(now int64) error {
 	var removed []ref
 	var alarms, sent [][]any
@@ -253,6 +268,7 @@ func (b *batch) writeQueue(now int64) error {
 			removed = append(removed, alarm)
 		}
 	}
+
 	if _, err := b.remove(queueTable, removed); err != nil {
 		return err
 	}

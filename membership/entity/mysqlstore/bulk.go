@@ -82,6 +82,7 @@ func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
 	return wrap("write rows", s.changeRows(ctx, rows, func(c conn, rows entity.Rows) error { return c.writeRows(rows, withDocuments) }))
 }
 
+// writeRows writes records and queued rows, and replaces those that exist.
 func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	var states, queue [][]any
 	var documents []document
@@ -92,12 +93,14 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 			documents = append(documents, document{stateRef(id), r.Kind, r.Key, sqlbase.CleanDocument(r.Document)})
 		}
 	}
+
 	var ids []string
 	for _, m := range rows.Queue {
 		r := queueRef(&m)
 		ids = append(ids, r.id)
 		queue = append(queue, queueValues(r, &m, m.Attempts, m.Created.UnixMicro(), m.Due.UnixMicro()))
 	}
+
 	if err := c.insert(statesTable, states, statesTable.replace); err != nil {
 		return err
 	}

@@ -68,6 +68,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 			created = append(created, row)
 		}
 	}
+
 	_, err := c.remove(docsTable, removed)
 	if err == nil {
 		err = c.insert(docsTable, replaced, docsTable.replace)

@@ -57,6 +57,7 @@ const replicaCondition = `(CONCAT(@@global.read_only) NOT IN ('0', 'OFF') OR @@g
 // unguarded precedes a statement with the syntax for several tables, which MariaDB mistakes for a change of all rows.
 const unguarded = `/*M! SET STATEMENT sql_safe_updates = 0 FOR */ `
 
+// serverDialect returns the dialect of a single MySQL or MariaDB server.
 func serverDialect(s settings) dialect {
 	isolation := "transaction_isolation"
 	if s[isolation] == "" {
@@ -70,6 +71,7 @@ func serverDialect(s settings) dialect {
 		forget += fmt.Sprintf(`, @clusterluck_%s = NULL`, name)
 	}
 	begin := `SET ` + save + `SESSION ` + isolation + ` = 'READ-COMMITTED', wait_timeout = %d, ` + lockTimeouts + `, autocommit = 0`
+
 	bound := boundMySQL
 	if strings.Contains(s["version"], "MARIADB") {
 		bound = boundMariaDB
@@ -154,6 +156,8 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 	if err != nil {
 		return nil, nil, err
 	}
+
+	// Expand the placeholders of the statements for this engine.
 	e.database = cmp.Or(e.keyspace, database.String)
 	stale := e.replica // fails a read of a key
 	if c.AllowReadOnly {

@@ -85,6 +85,7 @@ func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([
 	return slices.Concat(lists...), wrap("reschedule", err)
 }
 
+// reschedule applies the changes to the rows that still match them, and returns those rows. It skips locked rows.
 func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.QueueChange) ([]entity.Message, error) {
 	rows, err := sh.read(ctx, func(c conn) ([]queued, error) { return c.locate(slices.Sorted(maps.Keys(changes))...) })
 	// Locking a row that another host has leased would delay that host's commit.
@@ -92,6 +93,8 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 	if len(rows) == 0 {
 		return nil, err
 	}
+
+	// The test is repeated under the lock, because a row may have changed since the read.
 	apply := func(q *queued, now int64) bool {
 		c := changes[q.ID]
 		if !sqlbase.Applies(c, &q.Message) {

@@ -21,12 +21,15 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	if !c.loneWrites || !fitOneStatement(writes) {
 		return false
 	}
+
 	statement, args := sh.loneStatement(writes)
 	var changed int // a row that matches always changes
 	err := session.Run(c.ctx, func() (err error) {
 		changed, err = c.exec(c.bound(statement), args...)
 		return err
 	})
+
+	// The statement changes all rows or none.
 	switch {
 	case err == nil && changed == len(writes):
 		sh.lastLone.Store(new(time.Now()))

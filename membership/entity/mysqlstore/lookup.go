@@ -38,12 +38,14 @@ func (l lookup) Many(ctx context.Context, s *sqlbase.Session, ids []byte) ([]sql
 
 // lookUp returns a result for each of the concatenated IDs.
 func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
+	// An ID may occur several times, but its row is returned once.
 	var args []any
 	positions := make(map[string][]int)
 	for id := range slices.Chunk(ids, idLen) {
 		positions[string(id)] = append(positions[string(id)], len(args))
 		args = append(args, id)
 	}
+
 	results := make([]sqlbase.ReadResult, len(args))
 	_, err := c.query(func(rows *sql.Rows, _ *struct{}) error {
 		var id, state, meta sql.RawBytes

@@ -77,6 +77,7 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 		if try == alterTries {
 			return last
 		}
+
 		if try > 0 {
 			if err := sqlbase.Sleep(ctx, alterPause); err != nil {
 				return fmt.Errorf("%w: %w", err, last)
@@ -86,6 +87,8 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 		if last == nil {
 			last = s.probe(ctx, file)
 		}
+
+		// The middle cases are errors that may pass, and try again.
 		switch n := number(last); {
 		case s.outsideVSchema(last):
 			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, last)

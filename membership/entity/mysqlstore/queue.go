@@ -120,6 +120,9 @@ func (c conn) updateQueue(updates []rowUpdate) error {
 				}
 			}
 		}
+
+		// A column that gets one value in all rows is assigned directly. Any other gets a CASE with a value for each
+		// ID.
 		var assignments []string
 		var values []any
 		for _, column := range slices.Sorted(maps.Keys(cases)) {
@@ -132,6 +135,7 @@ func (c conn) updateQueue(updates []rowUpdate) error {
 			assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
 			values = append(values, cases[column]...)
 		}
+
 		condition, args := where(queueTable, refs)
 		statement := `UPDATE {queue} FORCE INDEX (PRIMARY) SET ` + strings.Join(assignments, ", ") + condition
 		if _, err := c.exec(statement, append(values, args...)...); err != nil {

@@ -124,6 +124,7 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 		}
 	}
 
+	// A lease ends at one of a few times, so the statement reads only those narrow ranges of the index.
 	args = append(args, scopeArgs...)
 	args = append(args, now, now+q.Within.Microseconds())
 	var ends []string
@@ -135,6 +136,7 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 	if !q.Unleased {
 		return leased, args
 	}
+
 	unleased := `SELECT ` + headerColumns + c.fromQueue("by_age", scope+` AND alarm = 0 AND created BETWEEN ? AND ? AND due > ? AND attempts = 0`)
 	args = append(args, scopeArgs...)
 	args = append(args, now-store.SendDelay.Microseconds(), now, now)
@@ -207,6 +209,7 @@ func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) (
 	if err != nil {
 		return nil, err
 	}
+
 	updates := make([]rowUpdate, len(rows))
 	for i := range rows {
 		r := &rows[i]

@@ -45,6 +45,9 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 		if !ok {
 			continue
 		}
+
+		// A shard's name gives the first digits of its first ID. The only shard of an unsharded keyspace has no range
+		// in its name.
 		digits, _, sharded := strings.Cut(bounds, "-")
 		if !sharded {
 			digits = ""
@@ -57,11 +60,13 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 		r.name, r.first = name, string(start)+r.first[len(start):]
 		ranges = append(ranges, r)
 	}
+
 	slices.SortFunc(ranges, func(a, b idRange) int { return strings.Compare(a.first, b.first) })
 	ranges = slices.CompactFunc(ranges, func(a, b idRange) bool { return a.first == b.first })
 	if len(ranges) == 0 || ranges[0].first != allIDs().first {
 		return nil, sqlbase.Unavailable(fmt.Errorf("the gateway lists no first shard of the keyspace %s", keyspace))
 	}
+
 	for i, next := range ranges[1:] {
 		last := new(big.Int).SetBytes([]byte(next.first))
 		last.Sub(last, big.NewInt(1))

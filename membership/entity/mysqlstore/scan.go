@@ -37,6 +37,7 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	return purged, next, wrap("purge", err)
 }
 
+// purge removes those of the deleted keys that are older than age and have no alarm, and returns their number.
 func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, error) {
 	// A version that is ahead of the clock would not grow if the key were created again.
 	ages, err := c.findMap[sql.NullInt64](statesTable, `{now} - GREATEST(deleted, version)`, deleted, skipLocked)
@@ -49,6 +50,7 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 			alarms = append(alarms, alarmRef(id))
 		}
 	}
+
 	scheduled, err := c.findMap[bool](queueTable, `alarm`, alarms, noLock)
 	if err != nil {
 		return 0, err
@@ -58,6 +60,7 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 			purged = append(purged, stateRef([]byte(alarm.home)))
 		}
 	}
+
 	if withDocuments {
 		var none []document
 		for _, r := range purged {
@@ -101,12 +104,15 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 	if err != nil {
 		return nil, nil, "", err
 	}
+
+	// A page lies within one shard.
 	sh = s.shards.of(string(after) + "\x00") // the least string that follows
 	limit := min(w.limit, sqlbase.BulkRows)
 	source, args := `FORCE INDEX (PRIMARY) WHERE`, slices.Clone(w.sizeArgs)
 	if w.kindID != nil {
 		source, args = `FORCE INDEX (by_kind) WHERE kind_id = ? AND`, append(args, w.kindID)
 	}
+
 	type row struct {
 		id   string
 		size sql.Null[int]
@@ -125,6 +131,8 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 			wanted = append(wanted, ref{id: r.id, home: r.id, size: r.size.V})
 		}
 	}
+
+	// The walk continues in this shard if the page has reached a limit, and otherwise in the next.
 	switch {
 	case len(page) == limit || len(page) < len(rows):
 		next = page[len(page)-1].id

@@ -26,11 +26,12 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
+
 	b := &batch{conn: sh.conn(ctx, session), writes: writes}
 	err := session.Run(ctx, func() error { return b.transact(b.apply) })
 	switch {
 	case err == nil:
-	case errors.As(err, new(commitError)):
+	case errors.As(err, new(commitError)): // the commit may have taken effect
 		sh.db.Fail(b.writes, err, false)
 	case errors.Is(err, entity.ErrDocument):
 		sqlbase.Isolate(b.writes, err, func(w *sqlbase.Write) bool { return b.rejected[string(w.ID[:])] })

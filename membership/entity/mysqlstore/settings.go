@@ -105,6 +105,7 @@ func (s *Store) checkShards(ctx context.Context) error {
 		}
 		return status.check(s.engine.config)
 	}
+
 	_, err := s.shards.askAll(ctx, reading(func(c conn) (struct{}, error) {
 		var flush, sync, packet, isolation string
 		err := c.ask(c.shard.first, `@@global.innodb_flush_log_at_trx_commit, @@global.sync_binlog, @@global.max_allowed_packet, @@global.transaction_isolation`,

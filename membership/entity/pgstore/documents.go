@@ -47,6 +47,7 @@ func (s *TxStore) EnableDocuments(ctx context.Context) error {
 	return nil
 }
 
+// enableDocuments creates the table of documents and its function, or updates them, and checks that they work.
 func (s *TxStore) enableDocuments(ctx context.Context) error {
 	t := s.table
 	complete, err := sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
@@ -54,6 +55,7 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	script := strings.ReplaceAll(documentsSQL, defaultTable, t.name)
 	if complete {
 		err = t.revise(ctx, s.pool, documentsFunction, documentsRevision, script)
@@ -63,6 +65,7 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := t.rebind(ctx, s.pool, documentsFunction); err != nil {
 		return err
 	}

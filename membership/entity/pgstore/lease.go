@@ -89,6 +89,8 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 	if !q.From.IsZero() {
 		from = q.From.UnixMicro()
 	}
+
+	// Every row of the result has the server's time. A result without entries has one row with an empty ID.
 	type result struct {
 		now      int64
 		readOnly bool
@@ -109,6 +111,7 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 	if err != nil {
 		return nil, time.Time{}, wrap("list upcoming rows", err)
 	}
+
 	for _, r := range results {
 		now = time.UnixMicro(r.now)
 		if r.entry.ID != "" {

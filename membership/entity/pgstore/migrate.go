@@ -53,8 +53,9 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	return nil
 }
 
+// migrate applies the migrations in order. Each may be repeated.
 func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
-	if db.Stats().MaxOpenConnections == 1 {
+	if db.Stats().MaxOpenConnections == 1 { // the lock occupies one connection
 		return errors.New("the sql.DB allows 1 open connection, want at least 2")
 	}
 	lock, err := lockMigrations(ctx, db)

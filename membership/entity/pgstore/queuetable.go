@@ -180,6 +180,7 @@ func (t queueTable) headers(ctx context.Context, query string, args ...any) (row
 	return rows, now, err
 }
 
+// Change implements [store.QueueTable]. It sends the changes as one JSON array.
 func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	type change struct {
 		leaseChange
@@ -190,6 +191,7 @@ func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store
 		Crashes     int          `json:"crashes"`
 		Error       string       `json:"error,omitempty"`
 	}
+
 	list := make([]change, 0, len(changes))
 	for _, c := range changes {
 		row := change{

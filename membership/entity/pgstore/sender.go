@@ -53,6 +53,7 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
 	}
+
 	err := session.Run(context.Background(), func() error { return s.write(s.sql, session.Conn, batch, stalled) })
 	switch {
 	case err == nil:
@@ -129,6 +130,8 @@ func (s *sender) lockedRows(session *sqlbase.Session, set rowSet, batch []*sqlba
 	if len(ids) == 0 {
 		return nil, nil
 	}
+
+	// The query returns the IDs whose row exists, but is skipped by an attempt to lock it.
 	row := `SELECT true FROM ` + s.table.quoted(set.suffix) + ` WHERE id = ` + set.id
 	query := s.sql.eachHex + ` AND (` + row + `) AND (` + row + ` FOR ` + set.mode + ` SKIP LOCKED) IS NULL`
 

@@ -60,7 +60,7 @@ func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func
 	if err == nil {
 		err = f()
 	}
-	if err != nil {
+	if err != nil { // a connection that may still be in the transaction must not be used again
 		if _, err := s.Conn.ExecContext(ctx, `ROLLBACK`); err != nil {
 			discard(s.Conn)
 		}

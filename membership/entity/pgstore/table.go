@@ -167,6 +167,7 @@ func checkLogged(ctx context.Context, p *sqlbase.DB, quoted string) error {
 
 // extend runs the first migration, unless everything that it creates exists. A new queue gets the others too.
 func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
+	// The query counts the two columns and the six objects of that migration.
 	const query = `SELECT
 		(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname IN ('meta', 'deleted')) +
 		(SELECT count(*) FROM (SELECT relnamespace, relname FROM pg_class UNION SELECT pronamespace, proname FROM pg_proc) AS o (ns, name)
@@ -177,11 +178,13 @@ func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
 	if err != nil || complete {
 		return err
 	}
+
 	return alter(ctx, p.SQL, func(tx *sql.Tx) error {
 		// Another process may have finished meanwhile, and be using the table.
 		if err := tx.QueryRowContext(ctx, query, t.quoted(""), t.schema, t.name).Scan(&complete); err != nil || complete {
 			return err
 		}
+
 		var hasQueue bool
 		err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM pg_tables WHERE schemaname::text = $1 AND tablename::text = $2)`,
 			t.schema, t.name+"_queue").Scan(&hasQueue)

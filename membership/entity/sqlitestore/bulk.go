@@ -71,6 +71,8 @@ func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 			return nil, "", fmt.Errorf("invalid cursor %.80q", cursor)
 		}
 	}
+
+	// The function may run again after a lock, so it starts from an empty page.
 	err = s.read(ctx, func(conn *sql.Conn) error {
 		page, next = nil, ""
 		rows, err := conn.QueryContext(context.Background(), query, after)

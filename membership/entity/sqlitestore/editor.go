@@ -71,11 +71,14 @@ func (s *Store) DropMessages(ctx context.Context, kind, key string) (int, error)
 func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any) (changed int, err error) {
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}
+
+	// The rows are found without the write lock, and changed in one short transaction for each page.
 	for {
 		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
 		if err != nil || len(found) == 0 {
 			return changed, err
 		}
+
 		var rowids []string
 		for _, p := range found {
 			rowids = append(rowids, strconv.FormatInt(p.rowid, 10))
@@ -88,6 +91,7 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 		if err != nil {
 			return changed, err
 		}
+
 		changed += int(n)
 		if len(found) < sqlbase.BulkRows {
 			return changed, nil

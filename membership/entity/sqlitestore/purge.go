@@ -37,13 +37,15 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}
-	if len(rows) > purgeRows {
+	if len(rows) > purgeRows { // the extra row is the next cursor
 		rows, next = rows[:purgeRows], rows[purgeRows].key
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool { return !r.old })
 	if len(rows) == 0 {
 		return 0, next, nil
 	}
+
+	// The statement checks each key again, because it may have been written since the search.
 	documents, err := s.hasDocuments(ctx)
 	if err != nil {
 		return 0, "", wrap("purge", err)

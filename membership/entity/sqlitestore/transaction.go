@@ -40,6 +40,8 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		return nil, err
 	}
 	tx := &transaction{turns: s.turns, prepared: make(map[string]*sql.Stmt), open: true}
+
+	// Each attempt takes a connection, and returns it if the database is locked.
 	err := sqlbase.Repeat(ctx, locked, func() (err error) {
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err

@@ -21,6 +21,7 @@ func (s *Store) open(ctx context.Context, _ bool) (sqlbase.SendFunc, error) {
 	}, nil
 }
 
+// send writes a batch in tx, commits it, and records the outcome in each write.
 func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 	now := now()
 	for _, w := range batch {
@@ -28,6 +29,8 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 		if err == nil {
 			continue
 		}
+
+		// One failure undoes the whole transaction. The writes are then repeated separately, to find the one at fault.
 		tx.fail(err)
 		if errors.Is(err, entity.ErrDocument) {
 			sqlbase.Isolate(batch, err, func(other *sqlbase.Write) bool { return other == w })
@@ -36,6 +39,7 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 		}
 		return
 	}
+
 	setsDocument := func(w *sqlbase.Write) bool { return w.SetDocument }
 	switch err := tx.commit(); {
 	case err == nil:
@@ -67,11 +71,14 @@ func (s *Store) apply(tx *transaction, w *sqlbase.Write, now int64) (err error) 
 // writeRow returns the row's new version. After a conflict it returns 0, and has changed nothing.
 func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version uint64, err error) {
 	kind, key := []byte(w.Kind), []byte(w.Key)
+
+	// A message that is no longer in the queue is a conflict.
 	for _, id := range w.Consume {
 		if found, err := tx.test(s.sql.holds, kind, key, id); err != nil || !found {
 			return 0, err
 		}
 	}
+
 	var deleted any
 	if len(w.State) == 0 && !w.Swap {
 		deleted = now

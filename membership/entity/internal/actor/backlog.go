@@ -49,7 +49,7 @@ func (a *Activation) shouldPostpone() bool {
 
 // postpone adds a delivery to the backlog, and returns the result for its genserver handler.
 func (a *Activation) postpone(p postponed) error {
-	if a.backlog == nil {
+	if a.backlog == nil { // the first postponed delivery
 		genserver.Handle(a.server, turnEvent, a.handleTurn)
 	}
 	p.inv.Request = slices.Clone(p.inv.Request) // it may keep a whole read buffer alive
@@ -66,6 +66,8 @@ func (a *Activation) postpone(p postponed) error {
 	case len(b.queue) >= a.pool.config.MaxQueue:
 		return a.pool.countRefusal(protocol.ErrShed)
 	}
+
+	// A message to the entity's own server gives the backlog its turn, behind the calls that are waiting.
 	b.queue = append(b.queue, p)
 	if !b.turn {
 		b.turn = true

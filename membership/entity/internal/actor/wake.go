@@ -22,6 +22,8 @@ func (p *Pool) Wake(name string, done func()) {
 		done()
 		return
 	}
+
+	// All waits together take at most wakeWait.
 	var timeout <-chan time.Time
 	for {
 		a, wait := p.tryWake(key)
@@ -70,7 +72,7 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch a := p.activations[key]; {
-	case a == nil:
+	case a == nil: // the entity is dormant
 	case a.stopping.Load():
 		return nil, a.done
 	case a.started:
@@ -79,6 +81,7 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 		return nil, a.ready
 	}
 
+	// At MaxActive, an entity must stop first. Wake does not wait for one that runs a handler.
 	if p.atLimitLocked(key) {
 		if ready, _, _ := p.config.Table.Check(key); !ready {
 			return nil, nil

@@ -33,11 +33,13 @@ func (p *Pool) check(a *Activation) {
 		p.mu.Unlock()
 		return
 	}
+
+	// Decide under the lock, and act after it, because a kill and the logger may block.
 	w := p.sampleLocked(a)
 	if p.isIdleLocked(a) {
 		a.stop()
 	}
-	orphaned := p.orphanedForLocked(a, w)
+	orphaned := p.orphanedForLocked(a, w) // how long the handler has run without a caller
 	limit := p.hangLimitLocked(a, w)
 	evicted := a.evicted
 	warn := orphaned >= hangTimeout && a.warned != w.number

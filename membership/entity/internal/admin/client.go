@@ -53,7 +53,7 @@ func (c Client) stream(ctx context.Context, event string, q Request, trailer any
 		return err
 	}
 	defer stream.Close()
-	stop := context.AfterFunc(ctx, func() { stream.Close() })
+	stop := context.AfterFunc(ctx, func() { stream.Close() }) // ends a read that is blocked
 	defer stop()
 
 	in := bufio.NewReader(stream)
@@ -64,6 +64,7 @@ func (c Client) stream(ctx context.Context, event string, q Request, trailer any
 	if err != nil {
 		return err
 	}
+
 	rest, err := io.ReadAll(io.LimitReader(in, maxTrailer))
 	if err != nil || wire.Unmarshal(rest, trailer) != nil {
 		return protocol.ErrScanCut

@@ -42,6 +42,8 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 	case EraseEvent:
 		return d.erase(ctx, q)
 	}
+
+	// The remaining events concern the queue.
 	if d.Queue == nil {
 		return r, fmt.Errorf("%w: the Store has no queue", protocol.ErrConfig)
 	}

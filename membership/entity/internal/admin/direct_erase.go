@@ -78,6 +78,7 @@ type erasure struct {
 	existed   bool // the key had a record or a message
 }
 
+// attempt erases the key once, without a host. It fails with a conflict if a host commits meanwhile.
 func (e *erasure) attempt(ctx context.Context) error {
 	mode := &commit.InStore{
 		Life: ctx, Kind: e.kind, Client: e.States, Requests: e.Requests, KeepRequests: keepAllRequests, Alarms: noSchedule{},
@@ -93,11 +94,14 @@ func (e *erasure) attempt(ctx context.Context) error {
 	if err := e.dropMessages(ctx); err != nil {
 		return err
 	}
+
 	record, err := e.States.Read(ctx, e.key)
 	if err != nil || record.Version == 0 { // a write would only add the key's name
 		return err
 	}
 	e.existed = true
+
+	// The next record has no state and no alarms, and its document is deleted if it had one.
 	next := old
 	next.State = nil
 	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})

@@ -49,6 +49,8 @@ func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil 
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
+
+	// Most rows are among the first few, so a short listing comes before the long one.
 	for _, limit := range []int{firstRows, MaxRows} {
 		rows, _ := l.pending(ctx, limit)
 		if i := slices.IndexFunc(rows, func(r store.Row) bool { return listedID(r) == id }); i >= 0 {
@@ -63,7 +65,7 @@ func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil 
 				return nil, m.Due.Add(-policy.Lookahead)
 			}
 		}
-		if len(rows) < limit && len(messages) < limit {
+		if len(rows) < limit && len(messages) < limit { // a longer listing would have no more rows
 			break
 		}
 	}

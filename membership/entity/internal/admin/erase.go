@@ -32,6 +32,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	if err != nil {
 		return 0, err
 	}
+
 	h.preemptElsewhere(key)
 	hadData := false
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
@@ -43,6 +44,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		if count > 0 || old.Alarm != 0 || len(old.State) > 0 {
 			hadData = true
 		}
+
 		record, err := h.States.committed(ctx, key, "")
 		neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name
 		if err != nil || neverWritten {
@@ -58,6 +60,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		}
 		return c.Erase(ctx, next)
 	})
+
 	if err == nil {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}

@@ -70,6 +70,8 @@ func (h *Host) BreakHold(kind, id string) {
 // gateway returns a client of the gateway on the host's own node.
 func (h *Host) gateway() Client { return Client{h.Routes.Router(h.Kind).Cluster().Kernel(), h.Self} }
 
+// handleQuiet waits until the host delivers nothing. It fails unless delivery is paused, or held for the export that q
+// names.
 func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 	if h.Pause == nil {
 		return Reply{}, nil

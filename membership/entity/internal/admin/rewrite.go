@@ -69,6 +69,7 @@ func (g *Gateway) toEachSchema(ctx context.Context, _ string, q Request) (Reply,
 	}
 }
 
+// sharedSchema returns the schema that all hosts of a kind have. again reports that the error may pass.
 func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Request) (shared Schema, again bool, _ error) {
 	if err := g.checkOwners(p, q.Kind); err != nil {
 		return Schema{}, false, err
@@ -82,6 +83,7 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	if g.checkReplicas(q.Kind, neverMember) != nil {
 		return Schema{}, true, fmt.Errorf("%w: a replica of the kind has not joined the ring", transport.ErrTimeout)
 	}
+
 	var source string // the host that has reported shared
 	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) {
 		r, err := Client{g.cluster.Kernel(), id}.Do(ctx, SchemaEvent, q)

@@ -146,11 +146,13 @@ func (c *memoryCommitter) addReceiptLocked(r *Run) {
 	}
 }
 
+// Commit implements [Committer].
 func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 	receipt := needsReceipt(r)
 	if !r.Changed && len(r.Messages) == 0 && !receipt {
 		return nil
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.revoked {
@@ -165,6 +167,7 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 			return err
 		}
 	}
+
 	if receipt {
 		c.addReceiptLocked(r)
 	}

@@ -74,6 +74,7 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 		return rows, err
 	}
 
+	// The store has no column for errors, so the recorder keeps them.
 	byID := make(map[string]store.Change, len(changes))
 	for _, c := range changes {
 		byID[c.ID] = c

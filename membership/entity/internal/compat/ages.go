@@ -28,6 +28,7 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 	if err != nil {
 		return b, err
 	}
+
 	var alarms, size int
 	for _, r := range rows {
 		size += r.Size
@@ -38,6 +39,8 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 	b.Parked = len(rows)
 	b.Messages, b.LateAlarms = max(b.Messages-(b.Parked-alarms), 0), max(b.LateAlarms-alarms, 0)
 
+	// The store's ages include rows that wait on purpose. Correcting them costs a listing, so that is done only if it
+	// matters.
 	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= queue.NotableAge
 	affordable := b.Parked <= maxListedRows && size <= maxListedBytes
 	if b.Messages+b.LateAlarms > 0 && mayMislead && affordable {
@@ -89,6 +92,7 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		if err != nil || b.Parked == 0 && !slices.ContainsFunc(oldest, mayBePunctual) {
 			return b // the store has measured these ages by its own clock
 		}
+
 		complete := len(oldest) < limit
 		message, messageKnown := oldestListed(oldest, false, complete || b.Messages == 0)
 		alarm, alarmKnown := oldestListed(oldest, true, complete || b.LateAlarms == 0)
@@ -97,6 +101,8 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		if messageKnown && alarmKnown {
 			return b
 		}
+
+		// The listing has no late row yet. Repeat it with more rows, if that is at least twice as many.
 		if more := min(12*len(oldest), listableRows(oldest)); more >= 2*limit {
 			limit = more
 			continue

@@ -49,17 +49,19 @@ func (c *claims) Held(context.Context, store.HeldQuery) ([]store.Row, time.Time,
 	return nil, c.config.Client.Now(), nil
 }
 
+// Find implements [queue.Finder], for a store that can only claim rows.
 func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progress, error) {
 	if d.Enqueued {
 		c.pace.Wake()
 	}
 	c.pace.Expect(d.Expected)
-	if d.Limit == 0 {
+	if d.Limit == 0 { // the host is full
 		return queue.Progress{Next: time.Now().Add(policy.PollInterval), Contended: c.pace.Due()}, nil
 	}
 	if !c.pace.Due() {
 		return queue.Progress{Next: c.pace.Next()}, nil
 	}
+
 	began, limit := time.Now(), min(d.Limit, maxClaim)
 	messages, err := c.config.Client.Claim(ctx, c.config.Kind, limit)
 	c.pace.Rest(began, len(messages) > 0)
@@ -70,6 +72,7 @@ func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progre
 		// Without a pause, the whole backlog of one busy key would be claimed and postponed at once.
 		c.pace.Expect(time.Now().Add(queue.WakePause))
 	}
+
 	p := queue.Progress{Next: c.pace.Next()}
 	for _, m := range messages {
 		p.Claimed = append(p.Claimed, store.Row{Message: m, Size: len(m.Body), Status: store.StatusRunning})

@@ -36,6 +36,8 @@ func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 	if err != nil || len(changes) == 0 {
 		return err
 	}
+
+	// A destination without the status columns can keep only the errors.
 	destination := store.InnerTable(c.to)
 	if destination == nil {
 		c.keepErrors(rows)
@@ -45,6 +47,7 @@ func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 		c.keepErrors(rows)
 		return err
 	}
+
 	changed, err := destination.Change(ctx, changes)
 	if err == nil && len(changed) < len(changes) {
 		err = fmt.Errorf("the queue has changed during the copy, in %d rows; stop all hosts, and copy again", len(changes)-len(changed))

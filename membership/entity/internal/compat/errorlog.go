@@ -96,6 +96,7 @@ func (l ErrorLog) Prune(ctx context.Context, kind string, listParked func() (ids
 	if err != nil {
 		return err
 	}
+
 	for key, r := range records {
 		before := len(r.byID)
 		maps.DeleteFunc(r.byID, func(id string, _ store.LastError) bool { return !parked[id] })

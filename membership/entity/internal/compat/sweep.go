@@ -62,6 +62,7 @@ func (a leaseAdapter) NewFinder() queue.Finder {
 	}
 }
 
+// Find implements [queue.Finder].
 func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Progress, error) {
 	if d.Enqueued {
 		s.Wake()
@@ -71,7 +72,7 @@ func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Pr
 	}
 	s.Expect(d.Expected)
 	later := time.Now().Add(policy.PollInterval)
-	if d.Limit == 0 {
+	if d.Limit == 0 { // the host is full
 		return queue.Progress{Next: later, Contended: len(s.headers) > 0 || s.Due()}, nil
 	}
 	if s.Due() && len(s.headers) < maxHeaders {
@@ -82,10 +83,10 @@ func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Pr
 
 	taken, contended := s.offer(d)
 	p := queue.Progress{Next: s.Next(), Contended: contended, Upcoming: s.Upcoming}
-	switch {
+	switch { // there may be more
 	case taken > 0:
 		p.Next = time.Now()
-	case len(s.headers) >= maxHeaders:
+	case len(s.headers) >= maxHeaders: // reading more is pointless until the host has room
 		p.Next = later
 	}
 	p.Idle = s.Idle() && len(s.headers) == 0 && !s.Slow()
@@ -157,6 +158,8 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 		return err
 	}
 	s.Observe(p.floor, time.Since(began))
+
+	// Keep the due rows of this host. The pass skips the keys of the others.
 	due, upcoming := queue.SplitAt(rows, now)
 	p.rows += len(due)
 	for _, row := range due {
@@ -164,6 +167,8 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 			p.skip(row.Key, 1)
 		}
 	}
+
+	// If the page is full of due rows, the pass continues with the next page.
 	if full && len(upcoming) == 0 {
 		if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
 			p.Query.From = p.floor
@@ -175,6 +180,7 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 		}
 		return nil
 	}
+
 	s.endPass(now.Add(-queue.Overlap))
 	s.ExpectFirst(upcoming, now, share, full)
 	return nil
@@ -220,13 +226,14 @@ func (s *sweep) keep(row store.Row) bool {
 		s.headers[row.ID] = row
 		return true
 	}
+
 	ids, limit := s.byKey[row.Key], maxKeyHeaders
 	if len(s.headers) >= maxHeaders/2 {
 		limit = minKeyHeaders
 	}
 	first, cut := s.left[row.Key]
 	switch {
-	case row.IsAlarm():
+	case row.IsAlarm(): // it goes before the key's messages
 		s.byKey[row.Key] = slices.Insert(ids, 0, row.ID)
 	case cut || len(ids) >= limit:
 		s.left[row.Key] = policy.Earliest(row.Due, first)
@@ -235,6 +242,7 @@ func (s *sweep) keep(row store.Row) bool {
 	default:
 		s.byKey[row.Key] = append(ids, row.ID)
 	}
+
 	if len(ids) == 0 {
 		s.turns = append(s.turns, row.Key)
 	}

@@ -171,6 +171,7 @@ func (m *Meta) Trim(now time.Time) {
 			}
 		}
 	}
+
 	for size > maxReceiptBytes {
 		oldest := &m.sessions[0]
 		size -= oldest.size()

@@ -68,11 +68,14 @@ func (c Cause) salt() uint64 {
 
 // Advance returns the occurrences after a commit that changes a key's alarms from before to after.
 func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime) Occurrences {
+	// An alarm continues its occurrence if it keeps its time and has not just run.
 	continues := func(i int) bool { return before.At(i) == after.At(i) && i != c.Ran }
 	next := Occurrences{Fired: o.Fired}
 	if c.Ran != NoAlarm {
 		next.Fired = max(next.Fired, before.At(c.Ran))
 	}
+
+	// A new occurrence at a time that has passed could have the ID of an earlier one, so it gets a salt.
 	passed := max(next.Fired, cmp.Or(c.Since, now))
 	for i, alarm := range after {
 		var value uint64

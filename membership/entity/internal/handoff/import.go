@@ -84,6 +84,8 @@ func (m *batchImport) importAll(states []protocol.State) error {
 	var wg sync.WaitGroup
 	var next, done, lost atomic.Int64
 	errs := make([]error, min(importers, len(states)))
+
+	// The workers take the states in turn. Each stops at its first error.
 	for worker := range errs {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(states)); i = next.Add(1) - 1 {

@@ -103,6 +103,7 @@ func (s *Sender) endLane(to string, lane int, queueEmpty bool) bool {
 	return true
 }
 
+// runLane sends batches of states to a host, one at a time, until its queue is empty or the lane is ended.
 func (s *Sender) runLane(to string, lane int) {
 	var shipment keys.Shipment
 	var body []byte
@@ -114,6 +115,7 @@ func (s *Sender) runLane(to string, lane int) {
 			}
 			continue
 		}
+
 		body = protocol.AppendBatch(slices.Grow(body[:0], shipment.Size), shipment.Batch)
 		began := time.Now()
 		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
@@ -125,6 +127,9 @@ func (s *Sender) runLane(to string, lane int) {
 		} else {
 			backoff.Reset()
 		}
+
+		// The number of lanes follows the receiver: one ends after a refusal or a slow reply, and one is added while
+		// states are waiting.
 		switch {
 		case refused || slow:
 			if s.endLane(to, lane, false) {
@@ -146,6 +151,7 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 	timeout := 5 * time.Second
 	delivered := false
 	for {
+		// A receiver that is only silent may have taken an earlier attempt, so it is asked until it answers or is gone.
 		epoch, live, silent := s.table.Peer(to)
 		if !live && !(silent && delivered) {
 			return none, delivered
@@ -159,6 +165,8 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 		if errors.Is(err, transport.ErrNoServer) || errors.Is(err, protocol.ErrReplaced) {
 			return none, delivered
 		}
+
+		// Only a batch that may have arrived must be repeated. Any other can be placed again.
 		s.peers.warn(to, err)
 		if !transport.NotDelivered(err) {
 			delivered = true

@@ -103,14 +103,14 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 
 	switch {
 	case need == d.StandIn():
-	case need == protocol.NeedNothing:
+	case need == protocol.NeedNothing: // the stand-in ends
 		if d.Announcer.Withdraw(d.Life, d.kind, d.Instance) == nil {
 			d.Table.Current() // until the entities are stopping, they must turn other work back
 			d.standIn.Store(uint32(need))
 		}
-	case d.StandsIn():
+	case d.StandsIn(): // it continues, for another need
 		d.standIn.Store(uint32(need))
-	case !epoch.Ring.Has(d.cluster.ID()):
+	case !epoch.Ring.Has(d.cluster.ID()): // it begins
 		d.standIn.Store(uint32(need))
 		d.returns.Add(1)
 		if d.announceLocked(d.Life) != nil {

@@ -62,6 +62,7 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 		return true
 	}
 
+	// Ask all peers at once. Most have the right status already.
 	var wg sync.WaitGroup
 	var pending []string
 	for _, id := range peers {

@@ -64,6 +64,7 @@ func (p *Profile) Keys() map[string]Usage {
 		all[key] = u
 	}
 
+	// The keys that are no longer active, of which the sketches keep the busiest.
 	window := currentWindow()
 	p.mu.Lock()
 	p.retired.advance(window)

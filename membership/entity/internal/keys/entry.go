@@ -135,6 +135,8 @@ func (t *Table) DormantMeta(key string) (meta string, ok bool) {
 	return e.meta, true
 }
 
+// checkLocked reports whether the entity of key may start now. If not, and there is no error, the caller waits for a
+// change of the table.
 func (t *Table) checkLocked(key string) (ready bool, err error) {
 	switch {
 	case t.life.Err() != nil:

@@ -58,6 +58,7 @@ func (s *scanReader) fill() {
 		s.ended = true
 		return
 	}
+
 	b := protocol.Batch{From: t.config.Instance.Name, To: t.config.Instance.Name}
 	now := t.now()
 	for size := 0; size < protocol.BatchBytes && s.entries != nil; {
@@ -74,6 +75,7 @@ func (s *scanReader) fill() {
 			size += state.Size()
 		}
 	}
+
 	if len(b.States) == 0 {
 		s.ended = true
 		s.buf = []byte{protocol.ScanEnd}

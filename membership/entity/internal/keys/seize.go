@@ -53,7 +53,7 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	t := s.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !s.reserved && t.seized[s.key] {
+	if !s.reserved && t.seized[s.key] { // another seizure has the key
 		return false, t.changed, nil
 	}
 	// Lift the reservation during the check, because it must block only other callers.
@@ -65,6 +65,7 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 		return false, t.changed, err
 	}
 
+	// An active entity must stop first.
 	e := t.entries[s.key]
 	if e != nil && e.held {
 		t.deactivateLocked(e)

@@ -86,10 +86,11 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.barrier.noteDrain(from, req.Drained)
-	if req.Drained != "" {
+	if req.Drained != "" { // the caller reports that it has drained
 		t.drained.note(req, time.Now())
 		t.drained.prune(t.epoch.Placement, time.Now())
 	}
+
 	s := protocol.Status{
 		Placement:  t.epoch.ID,
 		Instance:   t.config.Instance.Name,

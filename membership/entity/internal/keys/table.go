@@ -151,7 +151,7 @@ func (t *Table) Apply(p *route.Placement) {
 
 	t.epoch.Placement = p
 	t.followFailoverLocked(old)
-	if p.Minority && !old.Minority {
+	if p.Minority && !old.Minority { // a node below MinMembers must stop its entities
 		for _, e := range t.entries {
 			t.deactivateLocked(e)
 		}

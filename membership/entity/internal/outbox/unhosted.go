@@ -65,6 +65,7 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 		o.LogQueueFailure(err)
 		o.unhosted.add(withRows...)
 	}
+
 	responsible := inspects || !o.queue.HasLeases() // without leases, only its senders know of a kind
 	for _, kind := range o.unhosted.list() {
 		cause := o.checkHost(kind)

@@ -43,6 +43,7 @@ func ReadScan(in *bufio.Reader, visit Visitor) error {
 		case n > membership.MinBodyMax+BatchBytes:
 			return fmt.Errorf("invalid batch of %d bytes", n)
 		}
+
 		data := make([]byte, n)
 		if _, err := io.ReadFull(in, data); err != nil {
 			return fmt.Errorf("%w: %v", ErrScanCut, err)

@@ -44,6 +44,7 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 		return true
 	}
 
+	// The pause must leave time for another run, with a margin.
 	deadline, bounded := ctx.Deadline()
 	if !bounded {
 		deadline = c.cutoff // set after the first failure

@@ -52,6 +52,7 @@ func (c *call) awaitHold(ctx context.Context) {
 		c.place = held.refuse(c.key, c.place)
 	}
 
+	// Every refused call waits for one poll.
 	timer := time.NewTimer(heldPoll/2 + random.N(heldPoll/2))
 	defer timer.Stop()
 	select {
@@ -59,6 +60,8 @@ func (c *call) awaitHold(ctx context.Context) {
 	case <-ctx.Done():
 	}
 
+	// A slow call lets the others go first. Any other call waits for its place in line, or for a short time after the
+	// last refusal.
 	if c.slow {
 		c.awaitOthers(ctx)
 		return

@@ -176,6 +176,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 		return 0, err
 	}
 
+	// The write has its own time limit, unless the caller's deadline is earlier.
 	w.prepare()
 	limit := max(writeTimeout, store.RaisedTimeout(ctx))
 	w.Timeout = limit

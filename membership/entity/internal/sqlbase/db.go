@@ -98,6 +98,7 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 	if unusable {
 		db.Sweep(err)
 	}
+
 	for _, w := range batch {
 		w.Version = 0
 		switch {

@@ -72,6 +72,7 @@ func (e Enqueuer) EnqueueMany(ctx context.Context, messages []entity.Message) er
 	return nil
 }
 
+// enqueue writes messages, and tells the hosts in this process about them.
 func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error {
 	if e.refusal != nil || len(messages) == 0 {
 		return e.refusal
@@ -79,13 +80,15 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 	if err := Check(&entity.Commit{Send: messages}); err != nil {
 		return err
 	}
+
 	err := e.Write(InGroup(ctx, messages[0].Kind), messages)
 	if err != nil && e.Schema != nil {
-		e.Schema.Expire()
+		e.Schema.Expire() // the failure may be due to a change of the schema
 	}
 	if err != nil {
 		return err
 	}
+
 	e.Watch.enqueued(messages[0].Kind)
 	if e.Hosts == nil {
 		return nil

@@ -42,6 +42,7 @@ func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]
 		if len(changes) == 0 {
 			return nil, nil
 		}
+
 		claimed, err := s.Reschedule(ctx, changes)
 		if err != nil || len(claimed) > 0 || len(tried) >= MaxCount {
 			return claimed, err

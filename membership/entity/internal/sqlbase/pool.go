@@ -199,6 +199,8 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	rejected := false // a ping has failed with an error, which the caller must see if it recurs
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
+
+		// A connection that took long to arrive is pinged, which also measures the server's speed.
 		if err == nil && !rejected && p.mayBeSlow(time.Since(began)) {
 			failure := p.measure(ctx, conn, 2*limit)
 			if failure != nil {
@@ -206,6 +208,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 				err = errSilent // the connection is discarded, and another may work
 			}
 		}
+
 		switch {
 		case err == nil:
 			return conn, nil

@@ -84,6 +84,7 @@ func (r *Reader) Read(ctx context.Context, kind, key string) (entity.Record, err
 	return record, err
 }
 
+// read reads one row. If other reads are in flight, it joins a batch of them.
 func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 	b, position := r.join(id)
 	if b == nil {
@@ -173,6 +174,7 @@ func (r *Reader) send(b *readBatch, wait time.Duration) {
 	runtime.Gosched() // the goroutines that can run may be about to read too
 	ctx, cancel := context.WithTimeout(context.Background(), r.db.StatementLimit())
 	defer cancel()
+
 	p, err := r.db.acquire(ctx, r.db.slots.all)
 	r.seal(b)
 	defer r.landed()

@@ -151,6 +151,7 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 	if ctx.Err() != nil {
 		cancel() // f only releases its connection
 	}
+
 	var result T
 	var err error
 	done := make(chan struct{})
@@ -159,6 +160,7 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 		defer cancel()
 		result, err = f(detached)
 	}()
+
 	select {
 	case <-done:
 		if err == nil || ctx.Err() == nil {

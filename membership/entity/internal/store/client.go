@@ -52,13 +52,14 @@ func (c *Client) ReadVersion(ctx context.Context, key string) (uint64, error) {
 	return c.read(ctx, key, Backend.FetchVersion)
 }
 
+// read calls fetch with the client's time limit, and records the outcome. Its error wraps ErrStore.
 func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
 	var zero T
 	if err := c.Fence.Err(); err != nil {
 		return zero, NoEffect(err)
 	}
 	timeout := c.timeout
-	if deadline, ok := ctx.Deadline(); ok {
+	if deadline, ok := ctx.Deadline(); ok { // leave the caller time to receive the error
 		left := time.Until(deadline)
 		timeout = min(timeout, left-min(left/10, replyTime))
 	}
@@ -71,6 +72,8 @@ func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend
 		c.Outcomes.readSucceeded()
 		return r, nil
 	}
+
+	// Only a failure within the client's own limit counts against the store.
 	switch {
 	case ctx.Err() == context.Canceled:
 	case ctx.Err() != nil && timeout < c.timeout: // the caller's deadline may be too short for any store
@@ -116,6 +119,8 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 		c.Outcomes.replied()
 		return 0, fmt.Errorf("%w: %s", protocol.ErrDocument, strings.Replace(err.Error(), protocol.ErrDocument.Error()+": ", "", 1))
 	}
+
+	// The write has failed. It is without effect only if the store says so.
 	err = describe(ctx, err, timeout)
 	c.Outcomes.writeFailed(&w, err)
 	if errors.Is(err, protocol.ErrStore) {

@@ -55,6 +55,7 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 		c.apply(*s)
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeoutOf(b))
 	defer cancel()
 	key := "clock/" + kind
@@ -62,11 +63,14 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 	if err != nil {
 		return err
 	}
+
 	alarm := Commit{Key: key, Old: r.Version, State: []byte{1}, SetAlarm: true, Alarm: clockOrigin}
 	alarm.Old, err = b.Commit(ctx, alarm)
 	if err != nil {
 		return err
 	}
+
+	// The alarm is deleted even if the read has failed.
 	readErr := c.read(ctx, q)
 	alarm.Alarm = 0
 	_, err = b.Commit(ctx, alarm)

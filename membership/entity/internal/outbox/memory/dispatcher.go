@@ -182,6 +182,7 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 		err = x.deliver(ctx, d)
 	}
 	took := time.Since(began)
+
 	if d.ticket != 0 && transport.NotDelivered(err) { // no entity has used or returned the turn
 		go x.Routes.Router(d.Kind).ForfeitTurn(d.Key, d.ticket)
 	}
@@ -190,6 +191,7 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 		return
 	}
 
+	// A failed message stays for another attempt. An alarm leaves in any case, and returns to the schedule.
 	if err != nil && !d.IsAlarm() {
 		x.messageFailed(d, took, err)
 	} else {

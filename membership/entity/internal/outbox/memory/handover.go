@@ -25,6 +25,7 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		if d.IsAlarm() || d.Dropped || d.Progress.Outlasts(waited) {
 			continue
 		}
+
 		m := protocol.ParcelMessage{
 			ID: d.ID, Kind: d.Kind, Key: []byte(d.Key), Method: d.Method, Body: d.Body,
 			Age: time.Since(d.Created), Failures: d.Backoff.Failures, Imported: d.Imported,

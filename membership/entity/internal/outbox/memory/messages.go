@@ -167,6 +167,8 @@ func (x *Dispatcher) AwaitReturns(context.Context) {}
 func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 	running := x.askRunning(x.Life)
 	now := time.Now()
+
+	// add counts a row as a store's queue would.
 	add := func(r store.Row) {
 		switch r = running.apply(r); r.Status {
 		case store.StatusWaiting: // it may have been refused many times
@@ -186,6 +188,7 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 			b.OldestMessage = max(b.OldestMessage, r.Age(now))
 		}
 	}
+
 	for _, alarm := range x.Schedule.Late(now) {
 		alarm.Kind = x.Kind
 		add(alarm)

@@ -57,6 +57,8 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 			running[inKind{server.kind, id}] = true
 		}
 	}
+
+	// Group the keys by their hosts, which get one request for many.
 	byServer := make(map[inKind][][]byte)
 	for to := range x.slowReceivers() {
 		if host, ok := x.Routes.Router(to.kind).Placement().HostOf(to.name); ok {

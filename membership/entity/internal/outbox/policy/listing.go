@@ -82,6 +82,7 @@ func Shortlist(rows []store.Row, limit int) (chosen []int) {
 		slices.SortFunc(g, byAge)
 	}
 
+	// Each group in trouble gives one row in a turn: its oldest remaining one, and then its newest.
 	for turn := range min(limit, len(rows)) {
 		for _, g := range groups[:waitingRows] {
 			switch {

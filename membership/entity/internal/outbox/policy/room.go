@@ -72,6 +72,8 @@ func (r Room) free(l Load) (keys, reserve int) {
 	if l.Bytes >= MaxPoolBytes || r.Opens > 0 {
 		return 0, 0
 	}
+
+	// With MaxDeliveries, the reserve is the rows that the slots will finish within the horizon.
 	keys = r.MaxDeliveries - l.Keys
 	if r.Enforced {
 		if l.Run > 0 {
@@ -82,6 +84,8 @@ func (r Room) free(l Load) (keys, reserve int) {
 		// A key that commits, or waits for a call to end, needs no slot. Their number has a limit too.
 		keys = min(places-l.Running-l.Waiting, 2*places+maxStalled-l.Keys)
 	}
+
+	// With MaxRate, the reserve is the rows that may start within twice the horizon.
 	if r.Interval > 0 {
 		paced := int(min(2*r.Horizon()/r.Interval, maxReserve))
 		keys = min(keys, 1+paced-l.Waiting)
@@ -90,6 +94,7 @@ func (r Room) free(l Load) (keys, reserve int) {
 			reserve = 0
 		}
 	}
+
 	if rows := r.Capacity - l.Rows; rows < keys {
 		return rows, 0
 	}

@@ -132,11 +132,12 @@ func (r *round) readAgain() {
 func (r *round) read(ctx context.Context, d Demand) error {
 	skipped := fullPositions(d.Backlogged)
 	rest := remainingArcs(r.arcs, r.cursor, skipped)
-	if len(rest) == 0 {
+	if len(rest) == 0 { // nothing is left to read in this lap
 		r.lap.occupied = true
 		r.endLap()
 		return nil
 	}
+
 	arcs := rest[:min(len(rest), store.MaxArcs)]
 	if r.lap.began.IsZero() {
 		r.lap.from = r.ready.From()
@@ -154,21 +155,23 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
+	// Move the cursor.
 	offered, stale := r.offer(decode(rows), now, d)
 	switch {
-	case offered < len(rows):
+	case offered < len(rows): // the host is full
 		r.noteFull()
 		r.lap.paged = true
 		r.cursor = rows[offered].Pos
-	case len(rows) == d.Limit:
+	case len(rows) == d.Limit: // the page is full
 		r.survey.notePage(rows)
 		r.lap.paged = true
 		r.cursor = rows[len(rows)-1].Pos + 1
-	case len(arcs) < len(rest):
+	case len(arcs) < len(rest): // the read has covered only the first arcs
 		r.cursor = rest[len(arcs)].First
 	default:
 		r.endLap()
 	}
+
 	if len(stale) > 0 {
 		r.scheduled.Hurry()
 		_, err = r.table.Change(ctx, stale)
@@ -223,6 +226,7 @@ func (r *round) endLap() {
 // row, the host would reach the message only after promoting all the alarms. So while pages are full, it
 // alternates between the oldest and the newest due rows.
 func (r *round) promote(ctx context.Context, d Demand) error {
+	// Outside a burst, the read also looks ahead, to learn when the next row is due.
 	q := store.ScheduledQuery{Kind: r.kind, From: r.scheduled.From(), Within: policy.Lookahead, Newest: r.newest, Limit: minPromotion}
 	if r.burst {
 		q.Within, q.Limit = 0, maxPromotion
@@ -236,6 +240,7 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if !q.Newest {
 		r.scheduled.Earliest = now.Add(-Overlap)
 	}
+
 	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit
 	changes, own := r.sort(due, now, full || r.burst, d)

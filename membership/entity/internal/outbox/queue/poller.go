@@ -32,6 +32,7 @@ func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *
 	if !reflect.ValueOf(key).Comparable() {
 		key = c
 	}
+
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.byStore[key]
@@ -44,6 +45,8 @@ func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *
 		ps.byStore[key] = p
 	}
 	p.add(c)
+
+	// The poller ends with its last member.
 	context.AfterFunc(life, func() {
 		ps.mu.Lock()
 		defer ps.mu.Unlock()
@@ -139,6 +142,7 @@ func (p *Poller) poll(leases store.Leases) {
 	if len(watches) == 0 {
 		return
 	}
+
 	began, from := time.Now(), p.floor.From()
 	var timeout time.Duration
 	for _, w := range watches {
@@ -157,6 +161,7 @@ func (p *Poller) poll(leases store.Leases) {
 	p.floor.Observe(from, ended.Sub(began))
 	p.floor.Earliest = now.Add(-Overlap)
 
+	// Each kind reads again when its first row is due. A kind without one waits for the next poll.
 	for _, row := range rows {
 		if w := watches[row.Kind]; w != nil {
 			delete(watches, row.Kind)
@@ -167,6 +172,8 @@ func (p *Poller) poll(leases store.Leases) {
 	for _, w := range watches {
 		p.update(w, ended.Add(pollPatience))
 	}
+
+	// The poll has also read the store's clock, which spares the members their own measurement.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.members {

@@ -57,6 +57,7 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 		if err != nil {
 			return false, store.ReadError(err)
 		}
+
 		switch {
 		case mayBeRunning(&row, now):
 			return true, nil

@@ -99,6 +99,7 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	if q.checked.Load() == nil {
 		_ = q.checkSchema(life) // the read reports a store that fails
 	}
+
 	restored, err := q.restoreAlarms(life, d.Share)
 	if err != nil {
 		q.Restart(policy.PollInterval)
@@ -107,6 +108,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	if restored {
 		q.Suspend() // the finder's times are those of the fast clock
 	}
+
+	// Rows that the host has returned come before any that the finder reads.
 	if len(d.Returned) > 0 {
 		s.returned = slices.Concat(d.Returned, s.returned)
 	}
@@ -115,6 +118,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		d.Limit = 0 // the finder keeps its place, as at a full host
 	}
 
+	// While the queue is idle, the shared poller watches it. The finder runs again only after a hint, or once a row is
+	// due.
 	polled := false
 	if s.watch != nil {
 		next := s.poller.nextRead(s.watch)

@@ -51,7 +51,7 @@ func (s *survey) due() bool {
 // readSurvey offers the rows of the survey's next read.
 func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	s := &r.survey
-	if len(s.rest) == 0 {
+	if len(s.rest) == 0 { // a new survey begins
 		s.rest = r.arcs
 		s.from = r.ready.From()
 	}
@@ -60,6 +60,7 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 		s.pause()
 		return nil
 	}
+
 	arcs := s.rest[:min(len(s.rest), store.MaxArcs)]
 	q := store.ReadyQuery{Kind: r.kind, Arcs: arcs, From: s.from, PerArc: surveyDepth, Limit: surveyDepth * len(arcs)}
 	began := time.Now()
@@ -68,6 +69,8 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 		return err
 	}
 	r.ready.Observe(s.from, time.Since(began))
+
+	// If the host has become full, the next read begins at the first refused row.
 	offered, _ := r.offer(decode(rows), now, d) // the cursor removes the stale positions
 	if offered < len(rows) {
 		r.noteFull()

@@ -113,6 +113,7 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			turns.ForfeitTurn(t.Key, inv.Ticket)
 			return
 		}
+
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}

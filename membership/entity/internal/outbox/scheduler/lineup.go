@@ -55,6 +55,8 @@ func (s *Scheduler) formLineupLocked(b *batch) bool {
 // lineup.
 func (s *Scheduler) takeLineupLocked(b *batch) bool {
 	all, l := &s.suspects, &s.suspects.lineup
+
+	// Forget the rows that have left the lineup. Once the current group is empty, half of the rest forms the next.
 	gone := func(id string) bool {
 		row := all.waiting[id]
 		return row.Crashes != lineupCrashes || !s.share.Has(row.Key)
@@ -68,6 +70,8 @@ func (s *Scheduler) takeLineupLocked(b *batch) bool {
 	if len(l.group) == 0 {
 		return false
 	}
+
+	// The first row of a group must wait until no other suspect runs. The others then start with it.
 	for _, id := range l.group {
 		row, limit := all.waiting[id], 1
 		switch {

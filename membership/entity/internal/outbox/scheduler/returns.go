@@ -150,6 +150,7 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.surplus = append(turns, s.surplus...)
+
 	for id, e := range batch {
 		e.sending = false
 		switch {
@@ -158,10 +159,10 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 		case !applied[id] && e.leased() && !e.skipped && s.config.Queue.HasLeases():
 			e.skipped = true // the row may only have been locked
 			continue
-		case !applied[id], e.verdict.Status == store.StatusParked:
-		case !e.again.IsZero():
+		case !applied[id], e.verdict.Status == store.StatusParked: // no host takes the row next
+		case !e.again.IsZero(): // it is due later
 			s.expectLocked(e.again)
-		case s.owns(p, e.Key):
+		case s.owns(p, e.Key): // it is due now, at this host
 			s.hints.Enqueued = true
 			if due := e.origin.Due; !due.IsZero() {
 				s.hints.Restored = policy.Earliest(due, s.hints.Restored)

@@ -17,6 +17,7 @@ import (
 // make them all suspects. Once one has waited for leasedWait, the host returns those that it took last. The
 // queue offers them again before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
+	// line has the first row of each key that is leased, and waits for a turn.
 	var line []*task
 	var longest time.Duration
 	for _, t := range heads {
@@ -33,6 +34,8 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	if count <= 0 || longest < s.leasedWait() { // the estimate varies, and a return costs two writes
 		return
 	}
+
+	// Return all unstarted rows of the keys that came last.
 	slices.SortFunc(line, func(a, b *task) int { return cmp.Compare(a.serial, b.serial) })
 	surplus := make(map[*lane]bool, count)
 	for _, t := range line[len(line)-count:] {

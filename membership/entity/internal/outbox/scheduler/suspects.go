@@ -108,6 +108,7 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 		s.returnLocked(undo)
 		return queue.Ignored
 	}
+
 	c := s.postponeChange(header)
 	switch {
 	case expired && header.Crashes+1 >= store.MaxCrashes:
@@ -156,6 +157,8 @@ func (s *Scheduler) takeSuspects() {
 	if all.order == nil && len(all.waiting) > 0 {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
+
+	// A suspect with few crashes resumes like any row. The others are paced, and wait while a lineup runs.
 	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {

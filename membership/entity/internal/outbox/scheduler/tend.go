@@ -68,6 +68,9 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	s.misses.prune(now)
 	s.unconfirmed.prune(now)
 	s.conflicts.prune(s.byID, now)
+
+	// A key whose first row has not reached its handler is stalled. One whose handler runs for too long is overdue. The
+	// host has room for other keys beside either.
 	heads := s.headsLocked()
 	room := s.room()
 	for l, head := range heads {
@@ -82,6 +85,8 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 		s.trimLocked(heads, now)
 		s.releaseSurplusLocked(heads, now)
 	}
+
+	// Forget the lanes that have had no row since the last inspection.
 	maps.DeleteFunc(s.lanes, func(key string, l *lane) bool {
 		unused := l.rows() == 0 && !l.used
 		l.used = false
@@ -91,6 +96,8 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 		return unused
 	})
 
+	// A lease is renewed after half of its term. A message from a notice has none, and gets one if it has not finished
+	// soon.
 	for _, t := range s.tasks {
 		due := t.lease.expires.Sub(now) <= term/2
 		if t.lease.expires.IsZero() {
