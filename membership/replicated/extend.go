@@ -51,9 +51,12 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 	if err != nil {
 		return false, err
 	}
+
 	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
 	l, failures := newLimit(ctx), 0
 	err = m.inStore(l, func(v *activeView) error {
+		// The first attempt is the cheap one. Those after a failure also repair the replicas, and delete expired
+		// values.
 		err := x.attempt(l, v, failures > 0)
 		if err != errUnsettled && err != errTooLate {
 			return err
@@ -67,6 +70,9 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 				return fmt.Errorf("%w: %w", err, l.err())
 			}
 		}
+
+		// The replicas may have different deadlines. If all of them share a later one, reconcile confirms it, and the
+		// next attempt then has time until that deadline.
 		if err == errTooLate {
 			err = x.reconcile(l, v)
 		}
@@ -79,7 +85,8 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 	return x.found && err == nil, err
 }
 
-// attempt reads the key, and raises its deadlines. Unless thorough is set, it moves no value across the network.
+// attempt reads the key, and raises its deadlines. A thorough attempt reads as Get does, which repairs the replicas and
+// deletes expired values. Any other reads the record without its values.
 func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	j := &job{member: x.member, key: x.key, outlines: !thorough}
 	if err := j.begin(0); err != nil {
@@ -102,10 +109,12 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 		return err
 	}
 
+	// before is the time until which the values certainly live. It is 0 if none of them needs a later deadline.
 	cells, before := r.record.Raised(x.deadline, v.Number)
 	x.found = len(cells) > 0
 	switch {
 	case !thorough && (r.hasExpired(r.latest) || !r.agreed && !x.found):
+		// Only a thorough read can tell whether the key still has a value.
 		return errUnsettled
 	case before == 0 && (r.agreed || thorough):
 		return nil // a quorum has the values, and none expires too early
@@ -229,13 +238,15 @@ func (m *member) confirmDeadline(op disk.Operation) {
 	})
 }
 
-// reconcile gives all replicas the merge of their records. If all have answered, it confirms the deadlines that they share.
+// reconcile gives all replicas the merge of their records, after an extension has come too late. If all have answered,
+// it also confirms the deadlines that they share.
 func (x *extension) reconcile(l limit, v *activeView) error {
 	j := &job{member: x.member, key: x.key}
 	if err := j.begin(0); err != nil {
 		return err
 	}
 	defer j.end()
+
 	stored, g := v.Locate(x.key)
 	r, err := j.readFromAll(l, v, g, stored)
 	defer r.close()
@@ -247,12 +258,16 @@ func (x *extension) reconcile(l limit, v *activeView) error {
 	if err != nil || len(merged.disputed) > 0 {
 		return err // the next read settles a dispute
 	}
+
+	// Keep each replica's own record, to find the deadlines that all of them have.
 	replicas := make([]record.Record, len(r.answers)) // one that has not answered shares no deadline
 	for i, a := range r.answers {
 		if err := replicas[i].Merge(a.reply.Record); err != nil {
 			return err
 		}
 	}
+
+	// Soon after a handoff, a former replica may still hold a deletion that these have not seen (rule 21).
 	if rule.AllCopiesInView(v.Number, v.Synced) {
 		merged.record.ConfirmCommon(replicas, v.Number)
 	}

@@ -45,6 +45,7 @@ func (r *lister) appendNext(keys []listedKey, l limit, v *activeView) ([]listedK
 	if r.v != v {
 		r.enterView(l.ctx, v)
 	}
+
 	s := v.SpanAt(views.PositionOf(r.from))
 	replies, err := r.gather(l, s)
 	if err != nil {
@@ -58,6 +59,7 @@ func (r *lister) appendNext(keys []listedKey, l limit, v *activeView) ([]listedK
 		next = min(next, string(a.reply.Next))
 	}
 
+	// Take that range from each page. The rest of a longer page serves the next call.
 	parts := make([]disk.ListReply, len(replies))
 	for i, a := range replies {
 		parts[i] = a.reply.Between(r.from, next)
@@ -164,6 +166,7 @@ func (r *lister) ask(ctx context.Context, source views.Replica, in *inbox[disk.L
 		return a
 	}
 
+	// The replica's last page often reaches far enough, because a page can cover many spans.
 	p := r.pages[source]
 	select {
 	case <-p.done:
@@ -171,17 +174,23 @@ func (r *lister) ask(ctx context.Context, source views.Replica, in *inbox[disk.L
 			in.arrivals <- a
 			return
 		}
+
+		// That page has failed, or the listing has used it up.
 		p = r.requestPage(ctx, source, from)
 	default: // the last request is still in flight
 	}
+
+	// A round's ask must not block, so another goroutine waits for the page.
 	go func() {
 		<-p.done
 		in.arrivals <- result(p)
 	}()
 }
 
-// appendMerged appends the keys of a quorum's parts of one range, which it consumes. If the parts are those of all
-// replicas, it omits the keys that have expired on each: no read can return them, so they need no deletion (rule 18).
+// appendMerged merges the pages that a quorum has sent for one range, and appends each key once. It consumes the parts.
+//
+// If the parts are those of all replicas, it omits the keys that have expired on each. No read can return those, so
+// they need no deletion (rule 18).
 func (r *lister) appendMerged(keys []listedKey, parts []disk.ListReply, fromAll bool) []listedKey {
 	keys = slices.Grow(keys, len(parts[0].Keys))
 	var cells record.Record
@@ -191,6 +200,8 @@ func (r *lister) appendMerged(keys []listedKey, parts []disk.ListReply, fromAll 
 			return keys
 		}
 
+		// Take the key from each part that has it. The replicas agree if all have it, with the same hash. A hash of 0
+		// stands for a value that may have expired, which only a read can decide.
 		var data []byte
 		agreed, lapsed := hash != 0, fromAll
 		for i := range parts {
@@ -201,11 +212,12 @@ func (r *lister) appendMerged(keys []listedKey, parts []disk.ListReply, fromAll 
 			}
 			agreed, lapsed = agreed && p.Hashes[0] == hash, lapsed && p.Lapsed[0]
 			if len(p.Records[0]) > 0 {
-				data = p.Records[0]
+				data = p.Records[0] // only the span's sender includes the record
 			}
 			*p = p.Slice(1, len(p.Keys))
 		}
 
+		// A key that is not complete gets a read of its own later.
 		k := listedKey{Key: stored[views.PositionLen:], complete: agreed}
 		if agreed && r.withValues {
 			cells = cells[:0]

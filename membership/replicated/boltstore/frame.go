@@ -80,6 +80,7 @@ func findFrames(data []byte, after uint64) (frames []frame) {
 func parseEntries(data []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		for {
+			// An entry starts with two sizes. That of the value is 0 for a deletion, and otherwise its length plus 1.
 			keySize, n := binary.Uvarint(data)
 			if n <= 0 || !validKeySize(keySize) {
 				return

@@ -90,8 +90,11 @@ type copiedEntry struct {
 // copyPage copies the entries below the page that load returns. It skips the pages and the elements that cannot
 // be read, so its errors are those of the target.
 func (s *salvage) copyPage(load func() (page, error), b bounds, depth int) error {
+	// A fault while this page is read only ends the copy of this page. The result is then nil.
 	var skipped error
 	defer recoverFault(&skipped, debug.SetPanicOnFault(true))
+
+	// A damaged branch can lead to a page twice, or in a cycle.
 	p, skipped := load()
 	if skipped != nil || s.seen[p.id] {
 		return nil
@@ -107,6 +110,7 @@ func (s *salvage) copyPage(load func() (page, error), b bounds, depth int) error
 				return err
 			}
 		case key != nil:
+			// The entry is copied because its memory is the mapped file, which could fault later.
 			s.batch = append(s.batch, copiedEntry{bytes.Clone(key), bytes.Clone(value), p.inOrder(i, b)})
 		}
 	}

@@ -18,10 +18,13 @@ const (
 // table serves them.
 func (s *Storage) replay(ctx context.Context) error {
 	s.tables.Store(new(tables))
+
+	// This run numbers its frames from a random start, so that they cannot be mistaken for those of another run.
 	var random [8]byte
 	rand.Read(random[:])
 	s.last = 1<<62 | binary.BigEndian.Uint64(random[:])>>2 // see maxFrames
 
+	// The file's sequence is the number of the last frame that it includes. Only later frames are needed.
 	var sequence uint64
 	err := s.db.read(func(tx *transaction) error {
 		sequence = tx.tree.sequence
@@ -31,13 +34,16 @@ func (s *Storage) replay(ctx context.Context) error {
 		return err
 	}
 	frames, incomplete, err := s.log.read(sequence)
+
+	// The sequence also records whether the file had logs. If one of them is gone, acknowledged writes are lost.
 	lost := incomplete && sequence&hasLogs != 0
 	s.log.exists = s.log.exists || lost // so that the fold clears the record
 	if err != nil || !s.log.exists {
 		return err
 	}
 
-	// The logs of a file that has been moved aside may be the only copy of its last writes.
+	// The file is new, so the logs belong to an old one that an operator has moved aside. They may be the only copy of
+	// its last writes. Marking them as damaged makes remove rename them, and not delete them.
 	if sequence == keepSequence {
 		s.log.damaged = true
 		s.log.release()
@@ -45,6 +51,7 @@ func (s *Storage) replay(ctx context.Context) error {
 		return nil
 	}
 
+	// Put the frames into a table, and fold that into the file.
 	if frames, err = s.usable(frames, sequence); err != nil {
 		return err
 	}
@@ -65,10 +72,13 @@ func (s *Storage) replay(ctx context.Context) error {
 
 // usable sorts the frames that follow the file's sequence, and returns those that can be applied.
 //
-// Each frame is synced before the next, so a gap is damage. The frames after it still count, because the last of
-// them has the store's digests, which show the records of the lost ones as missing. But nothing would show a lost
-// change of the store's state. So the frames end with the last one that agrees with the state, and the other nodes'
-// marks show that this one has gone back in time. They also show a damaged last frame, which looks like a torn one.
+// Each frame is synced before the next, so a gap in their numbers is damage. The frames after a gap can still be
+// applied. The last of them has the store's digests, by which the store finds that records are missing, and repairs
+// them.
+//
+// But nothing would show that a lost frame had changed the store's state. So each frame carries the checksum of the
+// state, and after a gap the result ends with the last frame whose checksum is right. The other nodes then see from
+// their marks that this one has lost commits. They also notice a damaged last frame, which looks like a torn one here.
 func (s *Storage) usable(frames []frame, sequence uint64) ([]frame, error) {
 	slices.SortFunc(frames, func(a, b frame) int { return cmp.Compare(a.number, b.number) })
 	var stateSum uint32
@@ -76,6 +86,7 @@ func (s *Storage) usable(frames []frame, sequence uint64) ([]frame, error) {
 		return nil, err
 	}
 
+	// Follow the state's checksum through the frames, and compare it with the one that each frame expects.
 	var count int
 	for i, f := range frames {
 		for key, value := range parseEntries(f.entries) {

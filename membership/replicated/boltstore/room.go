@@ -37,18 +37,22 @@ type cost struct {
 	added     int64 // by which the records grow
 }
 
-// addPage adds the cost of a page that a batch reads. The keys are those of the batch that belong below the page.
+// addPage adds the cost of one page that a commit reads. The keys are those of the batch that belong below the page.
+// There are none for a page that is read only as the neighbor of a deletion.
 func (c *cost) addPage(p *page, keys []string, batch map[string][]byte, pageSize int) {
 	if len(keys) == 0 {
 		c.rewritten += int64(len(p.data) / 2) // a deletion merges a page with only one of its two neighbors
 		return
 	}
+
+	// bbolt copies each page that it changes. Only the entries of a leaf can add to that.
 	c.rewritten += int64(len(p.data))
 	if p.branch {
 		return
 	}
 
 	for _, key := range keys {
+		// growth is the size of the new entry minus that of the old one. A deletion has no new entry.
 		var growth, allowance int
 		if value := batch[key]; value != nil {
 			growth = elementSize + len(key) + len(value)
@@ -59,6 +63,8 @@ func (c *cost) addPage(p *page, keys []string, batch map[string][]byte, pageSize
 
 		unused := min(max(0, 2*growth), pageSize) // a split leaves its pages half empty
 		c.growth += int64(growth + unused)
+
+		// The store's own keys and its stamps must be writable on a full disk, so they do not count as added data.
 		if !slices.Contains(ownKeys, key) {
 			c.added += int64(growth - allowance)
 		}
@@ -105,23 +111,29 @@ type room struct {
 	failedSize, fragments int64
 }
 
-// commitInRoom commits the transaction, unless it lacks the room. If usesSpare is not set, it leaves the spare intact.
+// commitInRoom commits the transaction if it has room, and otherwise fails with errTooLarge. Unless usesSpare is set,
+// it leaves the spare intact.
 func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 	f, used := tx.file, tx.Size()
 	size := c.rewritten + c.growth + 2*int64(tx.tree.pageSize) // the list of buckets, and a new root
+
+	// Normally the volume has room to extend the tail by the whole commit, and by the spare after that.
 	spare := spareFor(used)
 	if f.short = f.extendTail(used, size+spare); f.short == nil {
 		return tx.commit()
 	}
 	noRoom := fmt.Errorf("%w%.0w", f.short, errTooLarge)
 
-	// The volume is full, but deletions may have freed pages.
+	// The volume is full. The commit may still fit in the rest of the tail, and in the pages that deletions have freed.
 	stats := f.db.Stats()
 	tail, free := f.end-used, int64(stats.FreeAlloc)
 	usable := tail + free
 	if !usesSpare {
-		// Free pages stand in for the part of the spare that deletions have used, because the tail cannot regain that.
+		// A commit that adds data may take only free pages. If deletions have used part of the spare, it must also
+		// leave as many free pages in their place, because the tail cannot grow again.
 		usable = min(free, usable-spare)
+
+		// Do not count on the free pages that a commit of this size has already found to be too scattered.
 		if size >= f.failedSize {
 			usable -= f.fragments
 		}
@@ -132,6 +144,7 @@ func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 		return noRoom
 	}
 
+	// The estimate allows the commit. If it still fails, remember its size, so that the next one need not try.
 	err := tx.commit()
 	if err == nil || errors.Is(err, errDamaged) {
 		return err

@@ -34,8 +34,8 @@ type boundedPage struct {
 	bounds bounds
 }
 
-// walk calls visit for the root and all pages below it. A leaf is valid only during the call. The visitor must
-// return an error for a page that it has seen before, or a cycle would multiply the work.
+// walk calls visit for the root and all pages below it, one level of the tree at a time. A leaf is valid only during
+// the call. visit must return an error for a page that it has seen before, or a cycle would multiply the work.
 func (t *tree) walk(pr *progress, visit func(p *page, b bounds, depth int) error) error {
 	if err := visit(&t.root, bounds{}, 0); err != nil || !t.root.branch {
 		return err
@@ -43,12 +43,15 @@ func (t *tree) walk(pr *progress, visit func(p *page, b bounds, depth int) error
 
 	parents := []boundedPage{{page: t.root}}
 	for depth := 1; len(parents) > 0; depth++ {
+		// The branches of this level are the parents of the next.
 		var branches []boundedPage
 		var p page // outside the loop, because it escapes
 		err := t.readLevel(childrenOf(parents), func(ref reference, data []byte) (err error) {
 			if p, err = t.pageFrom(data, ref.id, depth); err != nil {
 				return err
 			}
+
+			// A page's bounds are the keys between which its parent says that its entries lie.
 			parent := &parents[ref.parent]
 			b := parent.boundsOf(int(ref.index), parent.bounds)
 			if p.branch {
@@ -99,14 +102,20 @@ type piece struct {
 	read sync.WaitGroup
 }
 
-// readLevel calls f for each page of a level, with the bytes that have been read from its start on, if any.
+// readLevel calls f for each page of a level, in the order of the file. data starts with the page, and is short or
+// empty if the page could not be read ahead.
 func (t *tree) readLevel(level []reference, f func(ref reference, data []byte) error, pr *progress) error {
+	// The pieces form a ring. While f works on one, the following ones are being read.
 	var pieces [piecesAhead]piece
+
+	// After an early return, no read may outlast the transaction.
 	defer func() {
 		for i := range pieces {
 			pieces[i].read.Wait()
 		}
 	}()
+
+	// readNext gives p the next pages of the level, and starts to read them. At the end of the level it gives p none.
 	readNext := func(p *piece) {
 		n := t.pieceLength(level)
 		p.refs, level = level[:n], level[n:]

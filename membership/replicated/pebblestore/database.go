@@ -155,6 +155,7 @@ func (db *database) scan(from []byte, yield func(key, value []byte) bool) (next 
 }
 
 func (db *database) get(key []byte, yield func(value []byte)) (found bool, err error) {
+	// The cache also remembers absent keys, by a nil value.
 	slot, cached := db.cache.lookup(key)
 	if cached.holds(key) {
 		if cached.value != nil {
@@ -173,6 +174,7 @@ func (db *database) get(key []byte, yield func(value []byte)) (found bool, err e
 	}
 	defer closer.Close() // it has no error after a successful Get
 
+	// The key exists, so an empty value must not be cached as nil.
 	if value == nil {
 		value = []byte{}
 	}
@@ -187,6 +189,7 @@ func (db *database) write(batch map[string][]byte) error {
 		return err
 	}
 
+	// The log gets the checksum of the store's state with each batch, for a salvage to check.
 	sum, err := db.stateSumAfter(batch)
 	if err != nil {
 		return err
@@ -196,6 +199,8 @@ func (db *database) write(batch map[string][]byte) error {
 	if err := b.LogData(sum, nil); err != nil {
 		return err
 	}
+
+	// The deferred operations copy each key without first converting it to a slice.
 	for key, value := range batch {
 		var op *pebble.DeferredBatchOp
 		if value == nil {
@@ -211,10 +216,12 @@ func (db *database) write(batch map[string][]byte) error {
 	}
 	db.unpaced += b.Len()
 
-	// The file system hides its errors from Pebble.
+	// The file system of this package hides its errors from Pebble, so ask it too whether the commit has succeeded.
 	if err := errors.Join(b.Commit(pebble.Sync), db.fs.failure()); err != nil {
 		return err
 	}
+
+	// The cache changes only once the batch is durable.
 	for key, value := range batch {
 		db.cache.set(key, value)
 	}

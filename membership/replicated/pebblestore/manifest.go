@@ -50,6 +50,7 @@ func checkManifest(dir string) error {
 // keepUnnamedTables links the tables that the manifest does not name into another directory. Damage can look like a
 // torn record, which may have named them. It fails as a salvage does if a table or the latest state is missing.
 func keepUnnamedTables(dir, kept string) error {
+	// Assembling a readable copy shows which tables the manifest names. The copy itself is not needed.
 	readable := dir + readableSuffix
 	defer os.RemoveAll(readable)
 	named, err := assembleTables(dir, readable)
@@ -69,6 +70,8 @@ func keepUnnamedTables(dir, kept string) error {
 		if err := os.MkdirAll(kept, 0o700); err != nil {
 			return err
 		}
+
+		// The table gets a second name, because Pebble deletes the tables that its manifest does not name.
 		target := filepath.Join(kept, e.Name())
 		_ = os.Remove(target) // an earlier attempt may have left it
 		if err := errors.Join(vfs.LinkOrCopy(vfs.Default, filepath.Join(dir, e.Name()), target), syncParents(kept), syncDir(kept)); err != nil {

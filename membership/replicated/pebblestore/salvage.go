@@ -28,6 +28,8 @@ func salvage(files vfs.FS, path string, damage error) error {
 	_ = os.RemoveAll(readable) // otherwise the next Open does
 	if err != nil {
 		_ = os.RemoveAll(partial)
+
+		// Damage that prevents the copy is reported as it is. Any other failure is most likely a lack of room.
 		if damaged(err) {
 			return err
 		}
@@ -35,10 +37,13 @@ func salvage(files vfs.FS, path string, damage error) error {
 		return fmt.Errorf(text, damage, err)
 	}
 
-	// The fault may pass, and a bad block may have the only copy of a key.
+	// Keep the damaged database under another name, because the fault may pass, and a bad block may have the only copy
+	// of a key.
 	if err := os.RemoveAll(path + damagedSuffix); err != nil {
 		return err
 	}
+
+	// Each rename is durable before the next. If a kill interrupts them, migrate finishes or discards the salvage.
 	for _, move := range [][2]string{{partial, path + readySuffix}, {path, path + damagedSuffix}, {path + readySuffix, path}} {
 		if err := errors.Join(os.Rename(move[0], move[1]), syncDir(filepath.Dir(path))); err != nil {
 			return err

@@ -152,8 +152,12 @@ func intactBatches(data []byte, number uint32) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var batch []byte // nil unless its first chunk has been read, and nothing was skipped since
 		for at := 0; at < len(data); {
+			// A log consists of blocks, and a batch of one or more chunks. No chunk crosses the end of a block.
 			room := logBlock - at%logBlock
 			kind, payload, size := parseChunk(data[at:min(at+room, len(data))], number)
+
+			// No valid chunk starts here, so try the next byte. The end of a block that is too short for a header is
+			// only padding. Anything else is damage, and the batch in progress has lost a chunk.
 			if size == 0 {
 				if room >= longHeader {
 					batch = nil
@@ -166,6 +170,8 @@ func intactBatches(data []byte, number uint32) iter.Seq[[]byte] {
 			if kind == fullChunk || kind == firstChunk {
 				batch = []byte{}
 			}
+
+			// The start of this chunk's batch was lost.
 			if batch == nil {
 				continue
 			}

@@ -17,6 +17,7 @@ import (
 // repairTable replaces target by a table with the readable entries of source. It leaves target alone if a database
 // can scan all of them.
 func repairTable(source, target string) error {
+	// r is nil if the table is too damaged to be opened. Its replacement is then empty.
 	r, err := openTable(source)
 	if err != nil && !unreadable(err) {
 		return err
@@ -105,15 +106,19 @@ func copyTable(r *sstable.Reader, w sstable.RawWriter) (err error) {
 	return err
 }
 
-// nextReadable returns a key after last at which the damage ends, or nil. Pebble does not show the bounds of a
-// block, so nextReadable treats keys as numbers. It halves a step from last until that ends inside the damage, and
-// then bisects the last step that has cleared it. A failed read is slow, because Pebble searches for a flipped bit.
+// nextReadable returns a key after last at which the damage ends, or nil if it finds none.
+//
+// Pebble does not show the bounds of a block, so nextReadable searches for that key, and treats keys as large numbers
+// for the purpose. It avoids failed reads, which are slow because Pebble searches for a flipped bit.
 func nextReadable(last []byte, readable func(from []byte) bool) (good []byte) {
 	const (
 		padding    = 16 // the bytes by which the keys that it tries are longer than last
 		patience   = 3  // the number of failures in a row that end the first phase; fewer may be other bad blocks
 		bisections = 32
 	)
+
+	// bad is the highest key that is known to lie before the end of the damage. step tries the key that lies 2^bits
+	// after it, and keeps that as the result if it is readable.
 	size := len(last) + padding
 	bad := new(big.Int).Lsh(new(big.Int).SetBytes(last), 8*padding)
 	limit := new(big.Int).SetBytes(bytes.Repeat([]byte{0xff}, size))
@@ -129,12 +134,15 @@ func nextReadable(last []byte, readable func(from []byte) bool) (good []byte) {
 		return end, ok
 	}
 
+	// First find the shortest step that clears the damage, by halving the longest one.
 	shortest := 8 * size
 	for bits := shortest; bits >= max(0, shortest-patience); bits-- {
 		if _, ok := step(bits); ok {
 			shortest = bits
 		}
 	}
+
+	// The damage ends within that step, so bisect it.
 	for bits := shortest - 1; bits >= max(0, shortest-bisections); bits-- {
 		if end, ok := step(bits); !ok {
 			bad = end

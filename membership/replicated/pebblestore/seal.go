@@ -49,7 +49,8 @@ func seal(dir string) {
 // checkUnsealed finds the damage that the manifest and the last log show by themselves.
 func checkUnsealed(dir string) error { return cmp.Or(checkManifest(dir), checkLastLog(dir)) }
 
-// unseal compares the files with the seal, if there is one, and then removes it.
+// unseal compares the files with the seal, if there is one, and then removes it. The seal is a list of the files'
+// checksums, which a clean close has written.
 func unseal(dir string) error {
 	path := filepath.Join(dir, sealName)
 	sealed, err := os.ReadFile(path)
@@ -60,6 +61,7 @@ func unseal(dir string) error {
 		return err
 	}
 
+	// Each line of the seal names a file and its checksum, so a line that no longer matches names a changed file.
 	lines, err := checksums(dir)
 	if err != nil {
 		return err
@@ -76,6 +78,7 @@ func unseal(dir string) error {
 		}
 	}
 
+	// Damage to the current manifest or to a marker has an error of its own, so look for that first.
 	const text = "the file %.40q has changed since the storage was closed%.0w"
 	for _, name := range changed {
 		if manifest != "" && name == manifest || strings.HasPrefix(name, markerPrefix) {

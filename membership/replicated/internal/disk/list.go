@@ -33,27 +33,39 @@ type ListReply struct {
 func (d *Disk) List(at views.Fence, q ListRequest, now uint64) (reply ListReply, err error) {
 	keys := make([]byte, 0, 32*PageKeys) // one buffer for many keys
 	reply.Keys, reply.Hashes, reply.Lapsed = make([][]byte, 0, PageKeys), make([]uint64, 0, PageKeys), make([]bool, 0, PageKeys)
+
 	v := d.newest() // the walk fails unless that is the view of the fence
+
+	// span is that of the current key, and sends reports whether this replica is the one that sends its records.
 	span, sends := new(views.Span), false
 
 	next, err := d.walkRecords(at, string(q.From), string(q.To), func(e entry, s record.Summary) bool {
+		// A record of tombstones is an absent key.
 		if s.Values == 0 {
 			return true
 		}
+
+		// The hash 0 tells the caller to read the key, because only the clocks of a quorum can decide an expiry.
 		if s.FirstDeadline <= now {
 			e.hash = 0
 		}
+
 		keys = append(keys, e.stored...)
 		reply.Keys, reply.Hashes = append(reply.Keys, keys[len(keys)-len(e.stored):]), append(reply.Hashes, e.hash)
 		reply.Lapsed = append(reply.Lapsed, s.LastDeadline <= now)
+
+		// A listing without senders wants only the keys.
 		if len(q.Senders) == 0 {
 			return true
 		}
 
+		// The keys arrive in order, so the span changes only when a key lies beyond its end.
 		if position := views.PositionOf(e.stored); position >= span.To {
 			span = v.SpanAt(position)
 			sends = span.FirstOf(q.Senders).Disk == at.Disk
 		}
+
+		// Records has an element for each key, which is nil if the record is not sent.
 		if !sends || e.hash == 0 {
 			e.data = nil
 		}

@@ -119,8 +119,11 @@ func (d *Disk) restored(id string) (found bool) {
 func (d *Disk) SaveMarks() error {
 	return d.locked(func() error {
 		v := d.newest()
+
+		// The node has learned of a view that it has yet to store. If that view accepts a loss, the marks have started
+		// afresh. Stored beside the old view, they would hide after a crash that this disk was restored.
 		if d.state.Load().View.Number != v.Number {
-			return nil // marks of a later epoch would hide from the stored view that this disk was restored
+			return nil
 		}
 
 		disks := make(map[string]bool)

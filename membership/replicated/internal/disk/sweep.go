@@ -13,11 +13,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/views"
 )
 
-// Sweep replaces records with the part that the replica self keeps in v. If it finds a surplus, it calls mayDrop
-// once, and reports whether it has kept the surplus because of that.
+// Sweep removes the records of which self is no replica in v, which are its surplus, and the tombstones that may be
+// reclaimed.
+//
+// The surplus may be the last copy of some keys. So Sweep calls mayDrop once when it first finds any. If that returns
+// false, it keeps the surplus, and reports that.
 func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (keptSurplus bool, err error) {
 	at, mayDrop := v.FenceOf(self), sync.OnceValue(mayDrop)
 	isSurplus := func(op Operation) bool { return !slices.Contains(v.ReplicasOf(op.Key).All, self) }
+
+	// keep returns what remains of a record.
 	keep := func(op Operation, data []byte) ([]byte, error) {
 		if isSurplus(op) {
 			return nil, nil
@@ -28,6 +33,7 @@ func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (kep
 
 	for _, r := range d.rangesToSweep(v, self) {
 		for from, end := views.PositionKey(r.From), views.PositionKey(r.To); from < end && err == nil; {
+			// Read a page, and collect the keys whose records would shrink.
 			var changes []Operation
 			from, err = d.walk(at, from, end, func(_ *State, e entry) (bool, error) {
 				kept, err := keep(Operation{Key: e.stored}, e.data)
@@ -38,12 +44,15 @@ func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (kep
 			})
 
 			switch {
-			case err != nil, !slices.ContainsFunc(changes, isSurplus):
+			case err != nil, !slices.ContainsFunc(changes, isSurplus): // the page has no surplus
 			case mayDrop():
+				// The disk is about to lose keys of its former placement, so it must first stop claiming to have them
+				// all.
 				err = d.forgetFormer(at)
 			default:
 				changes, keptSurplus = slices.DeleteFunc(changes, isSurplus), true
 			}
+
 			if err == nil {
 				// A write may have changed a record since the walk, so the update decides again.
 				err = d.update(at, changes, func(_ *State, i int, data []byte) ([]byte, error) { return keep(changes[i], data) })

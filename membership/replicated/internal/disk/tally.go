@@ -50,21 +50,27 @@ func (t *tally) incomplete(first, last bucket) (sections views.SectionSet, err e
 	c := t.contents
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// An inspection or a repair has replaced the inventory during the scan, so the two cannot be compared.
 	if c.recounts != t.recounts {
 		return 0, errRecounted
 	}
 
+	// For each section, start with the number of records that the inventory has.
 	var missing [views.Sections]int
 	for from := first; from <= last; from = from.nextSection() {
 		missing[from.section()] = c.inventory.count(from, min(last, from.nextSection()-1))
 	}
 
+	// Subtract those that a commit has edited meanwhile, which the scan may or may not have shown.
 	edited := t.editedLocked(first, last)
 	for _, e := range edited {
 		if e.counted {
 			missing[e.section]--
 		}
 	}
+
+	// Subtract the other records that the scan has shown. Any that remain are missing.
 	for _, r := range t.shown {
 		if _, isEdited := edited[r.key]; !isEdited {
 			missing[r.section]--

@@ -46,10 +46,12 @@ func (r *Record) Amend(data []byte, now uint64) (complete bool, err error) {
 	return complete, nil
 }
 
+// amend applies an amendment to the value that c names by its dot. It reports false if the replica cannot promise the
+// amendment's effect, and so must not count toward its quorum.
 func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 	i, found := r.find(c.Actor)
 	if !found || (*r)[i].Count < c.Count {
-		// The replica has missed the write. It needs no value to delete it.
+		// The replica has missed the write. It can still store a tombstone for it, but it has no deadline to raise.
 		if a == Lapse {
 			r.add(Cell{Dot: c.Dot, Stamp: c.Stamp})
 		}
@@ -61,8 +63,10 @@ func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 	case own.Count > c.Count || own.Value == nil:
 		return true // the value is gone, so its deadline no longer matters
 	case own.Deadline == 0:
+		// The value never expires, so it needs no later deadline, and must not be deleted.
 		return a != Lapse
 	case a == Lapse && own.Deadline > c.Deadline, a == Raise && own.Expired(now):
+		// An extension and an expiry have raced, and the other one has reached this replica first.
 		return false
 	}
 
@@ -75,6 +79,8 @@ func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 	case Lapse:
 		*own = Cell{Dot: own.Dot, Stamp: own.Stamp}
 	}
+
+	// The new stamp shows that the other replicas may still lack this change.
 	if own.Deadline != before.Deadline || own.Confirmed != before.Confirmed {
 		own.Stamp = max(own.Stamp, c.Stamp)
 	}

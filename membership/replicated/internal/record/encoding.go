@@ -101,6 +101,11 @@ func Summarize(data []byte) (Summary, error) {
 	return s, nil
 }
 
+// parseCell decodes the first cell of data, and returns the bytes after it. It accepts only what appendCell writes:
+//
+// The actor's nonce has eight bytes. The slot, the branch, the count, the stamp and a size follow as varints. The size
+// is 0 for a tombstone, and otherwise the length of the value plus 1. Two flags in the size announce a deadline and a
+// confirmed deadline, which follow as varints. The value comes last.
 func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 	if len(data) < 8 {
 		return c, nil, false
@@ -113,6 +118,9 @@ func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 			return c, nil, false
 		}
 	}
+
+	// Take the flags out of the size, and read the fields that they announce. Only a value can have a deadline, so a
+	// size with a flag is always greater than that flag.
 	confirmed := size > hasDeadline+hasConfirmed
 	if confirmed {
 		size -= hasConfirmed
@@ -124,11 +132,13 @@ func parseCell(data []byte) (c Cell, rest []byte, ok bool) {
 		}
 	}
 	if confirmed {
+		// A confirmed deadline is stored only while it is earlier than the deadline.
 		if c.Confirmed, data, ok = parseNumber(data); !ok || c.Confirmed == 0 || c.Confirmed >= c.Deadline {
 			return c, nil, false
 		}
 	}
 
+	// What remains of the size is 0 for a tombstone, or the length of the value plus 1.
 	if size == 0 {
 		return c, data, true
 	}

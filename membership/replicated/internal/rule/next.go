@@ -58,6 +58,7 @@ func Next(v View) Verdict {
 		next.Due = true // a handoff begins
 
 	case v.Expired && v.needsSync():
+		// Every replica has finished the pass, so all have the changes from before this view.
 		next.Due, next.Synced = true, v.Number
 
 		// Horizon trails Synced by one complete view, and never falls. The stamps of a tight view must first reach
@@ -65,12 +66,15 @@ func Next(v View) Verdict {
 		if v.LastTight < v.Synced || AllCopiesInView(v.Number, v.Synced) {
 			next.Horizon = max(v.Horizon, v.Synced)
 		}
+
+		// A replica is still full, so the next view lets it finish its pass without the records that need room.
 		if slices.ContainsFunc(v.Replicas, func(r Replica) bool { return r.Full }) {
 			next.LastTight = v.Number + 1
 		}
 
 	case v.LastTight != v.Number && v.needsRoom():
-		// Only reclamation may be able to make that room.
+		// A full replica cannot finish its pass, which stops the reclamation that could make room on it. The next view
+		// is tight, so that it can (rule 23).
 		next.Due, next.LastTight = true, v.Number+1
 	}
 	return next
