@@ -60,6 +60,8 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 	var nodes []string // in order of first appearance
 	byNode := make(map[string][]string)
 	intercepted := interceptsOutgoing(k)
+
+	// Plan the sends. A local server gets a send of its own, and the remote ones are grouped by node.
 	for i, ref := range refs {
 		ep, name, node, err := find(k, ref)
 		if err == nil && ep == nil {
@@ -67,7 +69,8 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 		}
 		switch one := refs[i : i+1]; {
 		case intercepted:
-			// A RefError has the reference already.
+			// Interceptors must see each cast by itself. Remove the RequestError around its error, because the RefError
+			// already has the reference.
 			f.add(one, "", func() error { return errors.Unwrap(Cast(ctx, k, ref, event, req)) })
 		case err != nil:
 			f.add(one, "", func() error { return err })
@@ -84,6 +87,7 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 		return f.run()
 	}
 
+	// Encode the request once for all remote nodes. The body is valid only inside the function, so all sends run there.
 	var failures error
 	err := withBody(ctx, k, Message{Event: event, Value: req}, func(out transport.Message) error {
 		for _, node := range nodes {

@@ -24,11 +24,15 @@ func HandleBorrowed[Rep any](s *Server, event string, fn func(ctx context.Contex
 // borrowing is the handler that HandleBorrowed registers.
 type borrowing[Rep any] struct{ typed[[]byte, Rep] }
 
+// serve passes the handler the bytes of a remote request in place, and then returns their buffer to the kernel.
 func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
 	p, isEncoded := it.value.(*payload)
-	if it.from == nil || !isEncoded { // a parent has decoded the request of its child
+	if it.from == nil || !isEncoded {
+		// There is no buffer to borrow: the request is local, or a parent has already decoded it.
 		return h.typed.serve(ctx, from, it)
 	}
+
+	// A plain byte string needs no copy. Any other encoding takes the general decoder.
 	encoded := *p
 	body, ok := wire.ParseBytes(encoded)
 	if !ok {
@@ -37,10 +41,13 @@ func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, 
 			return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
 	}
+
 	rep, err := h.fn(ctx, *from, body)
 	if err != nil {
 		return nil, handlerError(err) // the buffer is not reused, because the error may refer to it
 	}
+
+	// The reply may refer to the body, so it is encoded here, before the buffer is released.
 	defer it.from.buffer.Release()
 	if from.call == nil {
 		return nil, nil

@@ -140,6 +140,7 @@ func (cs *Children) attach() error {
 		return fmt.Errorf("server %q already has children", ep.name)
 	}
 
+	// The family belongs to the endpoint, so that the children's statistics outlast a restart of the parent.
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	if ep.family == nil {

@@ -230,15 +230,20 @@ func (c *keyedChild) keepsRequests() bool {
 	return false
 }
 
-// cleanUp lets s run its OnStop functions, and waits until they have returned or used up their time.
+// cleanUp lets the ended incarnation s run its OnStop functions, and waits until they have returned or used up their
+// time. The goroutine of s runs them, and the channels of s.ending tell the two goroutines of each other's progress.
 func (c *keyedChild) cleanUp(s *Server) {
 	cs := c.set
+
+	// A child that was killed may still be in a handler. If that hangs, it must not block the key for good. Its OnStop
+	// functions then run whenever the handler returns.
 	if !isClosedWithin(s.ending.arrived, onStopTime) {
 		c.ep.logUnfinished("children were replaced while a handler was still running", 1)
 		close(s.ending.admitted)
 		return
 	}
 
+	// Wait for a turn under SetMaxOnStop, and give it up when this function returns. Only then does the time begin.
 	if s.hasOnStop.Load() {
 		defer cs.beginCleanup()()
 	}
@@ -286,11 +291,13 @@ func (c *keyedChild) discardQueue() { c.ep.discard(c.takeQueue(), 0) }
 
 // failQueue fails the requests of a child that could not start.
 func (c *keyedChild) failQueue(cause error) {
+	// The callers get the cause of a crash, but not its stack.
 	if crash, ok := cause.(*CrashError); ok {
 		cause = crash.withoutStack()
 	}
 	err := handlerError(fmt.Errorf("start the child of key %.80q: %w", c.key, cause))
 
+	// A call fails with the cause, and a cast counts as dropped. Internal items, such as ticks, are only discarded.
 	calls, casts := 0, 0
 	items := c.takeQueue()
 	for i := range items {
@@ -306,7 +313,8 @@ func (c *keyedChild) failQueue(cause error) {
 		}
 	}
 
-	// A failure that callers receive may be routine, such as that of an unknown key.
+	// Log the failure unless callers have received it and no cast was lost. Such a failure may be routine, as for an
+	// unknown key.
 	if casts > 0 || calls == 0 {
 		logFailure(c.ep.k, "child failed to start", c.ep.name, err)
 	}

@@ -71,13 +71,16 @@ func (cs *Children) routeOf(event string, role transport.Role) *route {
 	return r
 }
 
-// callChild begins a local call at its running child, and so saves the switch to the parent's goroutine. It shortens
-// forward, and reports false if the call must take that path. The arguments are those of beginCall.
+// callChild is a shortcut for a local call to a parent: it puts the call directly into the mailbox of the key's child,
+// which saves the switch to the parent's goroutine. It reports false if the call must go through the parent, and so
+// through forward. The arguments are those of beginCall.
 func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (localCall, bool, error) {
 	ep := cs.parent.ep
 	if !cs.parent.serving.Load() || ep.encode { // under EncodeLocal, the key must come from the decoded request
 		return localCall{}, false, nil
 	}
+
+	// Leave every failure to the parent, which reports it.
 	r := cs.routeOf(event, transport.RoleNode)
 	if r == nil {
 		return localCall{}, false, nil
@@ -87,7 +90,8 @@ func (cs *Children) callChild(ctx context.Context, event string, value any, lane
 		return localCall{}, false, nil
 	}
 
-	// A parent that sleeps has passed on the caller's earlier casts, so the call cannot overtake them.
+	// The shortcut needs a running child, and a parent that sleeps. Such a parent has passed on the caller's earlier
+	// casts, so the call cannot overtake them.
 	var child *keyedChild
 	ep.mu.Lock()
 	if cs.parent.isUndisturbed() && ep.box.isAsleep() && !ep.box.isGated() {
@@ -98,6 +102,7 @@ func (cs *Children) callChild(ctx context.Context, event string, value any, lane
 		return localCall{}, false, nil
 	}
 
+	// If the child has begun to stop, it refuses the call. The parent then starts a new child for it.
 	c, err := child.ep.beginCall(ctx, event, value, nil, lane, isolated)
 	isStopping := err == transport.ErrNoServer
 	return c, !isStopping, err
@@ -113,8 +118,10 @@ func (cs *Children) forward(it *item) bool {
 	if r == nil {
 		return false
 	}
-	s.passedOver.Add(1)
+	s.passedOver.Add(1) // the child counts the message as handled, so the parent must not
 
+	// The key function is the program's code. If it panics, only this request fails, and not the parent with all its
+	// children.
 	key, value, err := r.keyOf(s.ep, it.event, it.value)
 	if crash, ok := err.(*CrashError); ok {
 		s.ep.logPanic("key function panicked", crash.Value, crash.Stack)
@@ -131,6 +138,8 @@ func (cs *Children) forward(it *item) bool {
 	if err := cs.move(it, key, value); err != nil {
 		s.ep.lose(it, err)
 	}
+
+	// Whether it has moved or failed, the parent no longer has the request.
 	if it.req != nil {
 		s.finish(it.req)
 	}
@@ -138,8 +147,10 @@ func (cs *Children) forward(it *item) bool {
 	return true
 }
 
-// move puts a message into the mailbox of its key's child, with the given value. After an error, the message is still the
-// parent's. If the child's mailbox is full, move reports the loss itself.
+// move puts a message into the mailbox of its key's child. value is the decoded request.
+//
+// If move returns an error, the message is still the parent's, which must fail it. If the child's mailbox refuses the
+// message, move reports that loss itself, and returns nil.
 func (cs *Children) move(it *item, key string, value any) error {
 	ep := cs.parent.ep
 	ep.mu.Lock()
@@ -150,6 +161,7 @@ func (cs *Children) move(it *item, key string, value any) error {
 		return err
 	}
 
+	// Both endpoints are now locked. A request belongs to one endpoint, so the child gets a new one in its place.
 	lane := ep.box.laneOfRun()
 	moved := item{event: it.event, value: value, from: it.from, size: it.size}
 	if it.req != nil {
@@ -161,9 +173,10 @@ func (cs *Children) move(it *item, key string, value any) error {
 		return err
 	}
 
-	// A drain of the node waits for another round, because the child may have had no work when the last one began.
+	// Count the message as an arrival. A drain of the node then checks all servers once more, because this child may
+	// have had no work at the last check.
 	c.ep.localCasts++
-	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil {
+	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil { // the cast has to wait
 		c.ep.watchLoad()
 	}
 
@@ -196,7 +209,8 @@ func (r *request) id() callID {
 	return callID{local: r.slot}
 }
 
-// replaceLocked returns the request of child that replaces r. Both endpoints are locked.
+// replaceLocked returns the request of child that replaces the parent's request r. A call's new request answers the
+// caller directly. Both endpoints are locked.
 func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error) {
 	next := child.newRequest(r.kind)
 	next.more = r.more
@@ -204,6 +218,7 @@ func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error)
 		return next, nil
 	}
 
+	// The call would deadlock if the child waits for the caller. That could not be checked before the child was known.
 	caller := origin{up: r.up.Load()}
 	if r.more != nil {
 		caller.via = r.more.via
@@ -211,16 +226,22 @@ func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error)
 	if caller.waits(child.addr) {
 		return nil, transport.ErrCallCycle
 	}
+
+	// The call may have timed out or been canceled while it was queued. Once it is forwarded, only the new request can
+	// end.
 	if !r.state.CompareAndSwap(pending, forwarded) {
 		return nil, r.why()
 	}
 
+	// Each endpoint counts time from its own base, so the deadline is converted.
 	next.slot, next.isolated, next.budget = r.slot, r.isolated, r.budget
 	if r.deadline != 0 {
 		next.deadline = child.deadlines.fromTime(ep.deadlines.toTime(r.deadline))
 	}
 	next.up.Store(r.up.Swap(nil))
 	next.marks.Store(markForwarded)
+
+	// The caller still knows only r. Record the replacement, so that a cancellation finds it.
 	ep.family.forwardings++
 	ep.family.forwarded[r.id()] = forwarding{from: r, to: next, order: ep.family.forwardings}
 	return next, nil

@@ -37,16 +37,21 @@ func handlerError(err error) (seen error) {
 		return err
 	}
 
+	// The search calls methods of the program's errors, which may panic, as those of a nil pointer do.
 	defer func() {
 		if v := recover(); v != nil {
 			seen = &Error{Text: panicText(err, v)}
 		}
 	}()
+
+	// The handler has run, so its caller must not conclude from the error that the request was not delivered.
 	found := findCode(err)
 	switch {
 	case found.nested:
+		// The error is that of a request which the handler has made.
 		return &Error{Code: "nested", Text: err.Error(), Data: found.data}
 	case transport.KnownCode(found.code) && transport.NotDelivered(&Error{Code: found.code}):
+		// The handler has returned a code such as that of ErrOverload. The prefix shows that it came from the handler.
 		return &Error{Code: transport.CodeOfHandler + found.code, Text: textOf(err), Data: found.data}
 	case transport.NotDelivered(&RequestError{Err: err}):
 		// The code is harmless, but the caller's NotDelivered would find a later error in the tree.

@@ -200,6 +200,7 @@ func (g Group) validate() error {
 	case g.Backoff.Max != 0 && g.Backoff.Max < g.Backoff.Min:
 		return fmt.Errorf("%w: Backoff.Max is %v, want at least Backoff.Min, %v", transport.ErrConfig, g.Backoff.Max, g.Backoff.Min)
 	}
+
 	for _, c := range g.Children {
 		switch {
 		case c.Init == nil:

@@ -67,6 +67,8 @@ func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 	}
 	s.ownLocked(w)
 	s.mu.Unlock()
+
+	// The notice arrives in another goroutine, and is queued for the server. The monitor may be canceled meanwhile.
 	end := Monitor(s.ep.k, ref, func(d Down) {
 		s.do(func() {
 			if !w.over.Load() {
@@ -75,10 +77,13 @@ func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 			}
 		})
 	})
+
+	// If the server has ended since the watch was added, its stop has found no end function to call.
 	w.end.Store(&end)
 	if w.over.Load() {
 		end()
 	}
+
 	return func() {
 		w.stop()
 		s.disown(w)

@@ -92,7 +92,9 @@ func (v *supervisor) haltChildren() {
 		}
 	}
 
-	// A supervisor that has exceeded its shutdown limit may come too late for its successor.
+	// Leave the orphans on the supervisor's own endpoint, where its next incarnation finds them. That is too late if
+	// the endpoint has ended, or if that incarnation is already running, as after this one has exceeded its shutdown
+	// limit.
 	ep := v.s.ep
 	ep.mu.Lock()
 	over, reason := ep.over, ep.reason
@@ -105,6 +107,7 @@ func (v *supervisor) haltChildren() {
 	}
 	ep.mu.Unlock()
 
+	// Nobody will adopt them, so they end, and their lost messages are logged.
 	if tooLate {
 		left.end(over && ep.hasFailed(reason))
 	}

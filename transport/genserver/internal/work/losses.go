@@ -97,7 +97,7 @@ type period struct {
 	fails  bool
 }
 
-// Observe records a sample.
+// Observe records a sample. If calls were lost since the last one, it ends the current period, and updates the verdict.
 func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 	if l.began.IsZero() {
 		l.began, l.base = now, c
@@ -108,6 +108,7 @@ func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 		l.crowded++
 	}
 
+	// Track for how long the mailbox has had a queue without a break.
 	queued := crowd == Queued
 	switch {
 	case !queued:
@@ -116,15 +117,21 @@ func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 		l.queuedSince = now
 	}
 
+	// calls holds the counts of the current period.
 	calls := c.minus(l.base)
 	standing := queued && now.Sub(l.queuedSince) >= standingTime
+
+	// Canceled calls count as lost only if they are many, in a queue that has stood for long. Hedged callers also
+	// cancel the calls of a burst, and a few in any long queue.
 	if !standing || calls.Canceled*lossShare < calls.Taken {
-		calls.Canceled = 0 // hedged callers also cancel the calls of a burst, and a few in a long queue
+		calls.Canceled = 0
 	}
 	if calls.Lost() == 0 {
 		return
 	}
 
+	// End the period, and keep the last periodCount ones. A long period in which the server had mostly one call at a
+	// time does not fail, because those losses were not caused by load.
 	ended := period{length: now.Sub(l.began)}
 	isLone := ended.length >= sparsePeriod && 2*l.crowded < l.samples
 	ended.fails = calls.fails(standing) && !isLone
@@ -132,6 +139,7 @@ func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 	l.began, l.base = now, c
 	l.samples, l.crowded = 0, 0
 
+	// Report an overload if enough periods have failed. The report must outlast the usual time between two losses.
 	var lengths []time.Duration
 	for _, p := range l.periods {
 		if p.fails {
