@@ -207,7 +207,7 @@ func TestNoViewIsTightWhileAReplicaDoesNotKnowTheRule(t *testing.T) {
 		}
 
 		s := poll.answers["n2"]
-		poll.answers["n2"] = status{Status: disk.Status{Format: s.Format, Disk: s.Disk, Passed: s.Passed, Synced: s.Synced}}
+		poll.answers["n2"] = status{Format: s.Format, Disk: s.Disk, Passed: s.Passed, Synced: s.Synced}
 		if nextIsTight() {
 			t.Error("the next view is tight, although n2 has answered like the previous release")
 		}
