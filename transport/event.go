@@ -304,14 +304,14 @@ func (q *events) add(l *link, e *Event) {
 	case LinkUp:
 		of = topic{link: l} // so that the LinkDown of l can find it
 	case LinkDown:
-		// If the LinkUp is still queued, one Flapped event replaces the pair.
+		// If the queue is full and still has the LinkUp, one Flapped event replaces the pair.
 		if full && q.remove(topic{link: l}) != nil {
 			q.addLoss(&Event{Kind: Flapped, Time: e.Time, Node: e.Node, Count: 1})
 			return
 		}
 		delete(q.topics, topic{link: l})
 	case DialFailed, GaveUp:
-		// The latest event replaces the earlier one, and counts it.
+		// In a full queue, the latest event replaces the earlier one, and counts it.
 		if full {
 			if earlier := q.remove(of); earlier != nil {
 				e.Count = earlier.Count + 1

@@ -243,7 +243,8 @@ func (c *keyedChild) cleanUp(s *Server) {
 		return
 	}
 
-	// Wait for a turn under SetMaxOnStop, and give it up when this function returns. Only then does the time begin.
+	// Wait for a turn under SetMaxOnStop, which lasts until this function returns. The time of the OnStop functions
+	// begins only with that turn.
 	if s.hasOnStop.Load() {
 		defer cs.beginCleanup()()
 	}

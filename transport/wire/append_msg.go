@@ -73,8 +73,8 @@ func appendTexts(dst []byte, m *Msg) []byte {
 	return EndFrame(appendUint(append(dst, majorArray|1), uint64(m.Kind)), at)
 }
 
-// appendOpen appends an OPEN. It always has nine elements before the lane, with null for those that its mode does not
-// use.
+// appendOpen appends an OPEN. It always has nine elements before the lane, with null for an absent name, header, size
+// or body.
 func appendOpen(dst []byte, m *Msg) []byte {
 	at := len(dst)
 	dst = begin(dst, withLane(9, m.Lane), KindOpen)

@@ -177,7 +177,7 @@ func (m *Msg) readFault(r reader, p int) (next int) {
 	return p
 }
 
-// readOpen reads the elements of an OPEN. Those that its mode does not use must be null.
+// readOpen reads the elements of an OPEN. The name and the body must be null if its mode does not use them.
 func (m *Msg) readOpen(r reader, p int) (next int) {
 	m.Sid, p = r.uint(p, math.MaxUint64)
 	mode, p := r.uint32(p, uint32(ModeReplyStream))

@@ -187,8 +187,8 @@ func (r reader) skip(p, level int) (next int) {
 		return next
 	}
 
-	// n is the length of a string or a container. Every element takes at least one byte, so comparing n with the
-	// remaining bytes also prevents an overflow.
+	// Except in an integer, n is the length of a string or a container. Every element takes at least one byte, so
+	// comparing n with the remaining bytes also prevents an overflow.
 	left := uint64(len(r) - next)
 	switch {
 	case major == majorUint || major == majorNegInt:

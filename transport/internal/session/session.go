@@ -130,7 +130,7 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 		err = fmt.Errorf("unexpected record of type %d with %d bytes: %w", t, len(plain)-len(dst), ErrRecord)
 	}
 
-	// Only an expired deadline leaves the session usable.
+	// Only after an expired deadline may reading continue.
 	failed := fmt.Errorf("read from %s: %w", s.peer.Remote, err)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return dst, failed

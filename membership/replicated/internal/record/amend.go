@@ -66,7 +66,8 @@ func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 		// The value never expires, so it needs no later deadline, and must not be deleted.
 		return a != Lapse
 	case a == Lapse && own.Deadline > c.Deadline, a == Raise && own.Expired(now):
-		// An extension and an expiry have raced, and the other one has reached this replica first.
+		// An expiry must not delete a value that an extension has reached first. An extension must not prolong a value
+		// that has expired on this replica's clock, because its deletion may be in flight.
 		return false
 	}
 

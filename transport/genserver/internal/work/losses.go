@@ -97,7 +97,7 @@ type period struct {
 	fails  bool
 }
 
-// Observe records a sample. If calls were lost since the last one, it ends the current period, and updates the verdict.
+// Observe records a sample. If calls were lost in the current period, it ends that period, and updates the verdict.
 func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
 	if l.began.IsZero() {
 		l.began, l.base = now, c
