@@ -19,7 +19,7 @@ type largeRow struct {
 	name    string
 	load    load
 	reloads bool // each sample follows a bulk load of a fifth of the keys
-	long    bool // its samples are long enough to include folds and compactions
+	long    bool // its samples together are long enough to include several folds and compactions
 	goal    goal
 	written [2]float64 // the most kB that an operation may write on each storage; zero omits these rows
 }
@@ -30,7 +30,7 @@ var largeRows = []largeRow{
 	{name: "get, Zipf", load: load{Op: opMix, Gets: 1, Callers: 64, Zipf: true}},
 	{name: "get, callers 1", load: load{Op: opMix, Gets: 1, Callers: 1}},
 	{name: "Keys", load: load{Op: opKeys}, goal: goal{1, 1.5}},
-	{name: "export", load: load{Op: opExport}},
+	{name: "export", load: load{Op: opExport}, goal: goal{1.5}},
 	{name: "get after a bulk load", load: load{Op: opMix, Gets: 1, Callers: 64}, reloads: true, goal: goal{2.4}},
 	{name: "set", load: load{Op: opMix, Callers: 64}, long: true, goal: goal{2, 2}, written: [2]float64{3, 2}},
 	{name: "set, Zipf", load: load{Op: opMix, Callers: 64, Zipf: true}},

@@ -108,15 +108,22 @@ type sample struct {
 	ops  int64
 }
 
-// The results of a benchmark hold a series for each contender.
+// The results of a benchmark hold its measurements by contender.
 type results struct {
 	rates   map[string]measure.Series // in thousands of operations per second
-	written map[string]measure.Series // in kB for each operation, by all members
+	ops     map[string]int64          // in all samples
+	written map[string]float64        // the bytes that all members have written in all samples
+}
+
+// writtenForEach returns the kB that a contender has written for an operation. It has one value for all samples
+// together, because a single sample is shorter than a log, and may include a whole fold or none of it.
+func (r results) writtenForEach(contender string) measure.Series {
+	return measure.Series{Name: contender, Samples: []float64{r.written[contender] / float64(r.ops[contender]) / 1000}}
 }
 
 // measure takes a sample of each cluster in each round. The clusters take turns.
 func (all clusters) measure(rounds int, take func(c *cluster, round int) (sample, error)) (results, error) {
-	r := results{make(map[string]measure.Series), make(map[string]measure.Series)}
+	r := results{make(map[string]measure.Series), make(map[string]int64), make(map[string]float64)}
 	for round := range rounds {
 		for turn := range all {
 			c := all[(round+turn)%len(all)]
@@ -125,13 +132,10 @@ func (all clusters) measure(rounds int, take func(c *cluster, round int) (sample
 			if err != nil {
 				return r, fmt.Errorf("%s: %w", c.contender, err)
 			}
-			written := c.quiet().written - before.written
 
-			add := func(series map[string]measure.Series, value float64) {
-				series[c.contender] = measure.Series{Name: c.contender, Samples: append(series[c.contender].Samples, value)}
-			}
-			add(r.rates, s.rate/1000)
-			add(r.written, written/float64(s.ops)/1000)
+			r.written[c.contender] += c.quiet().written - before.written
+			r.ops[c.contender] += s.ops
+			r.rates[c.contender] = measure.Series{Name: c.contender, Samples: append(r.rates[c.contender].Samples, s.rate/1000)}
 		}
 	}
 	return r, nil
@@ -151,11 +155,11 @@ func (r results) rateRows(name string, g goal) (rows []report.Row) {
 
 // writtenRows returns a row for each storage, if the system counts the bytes. They must not exceed the limits.
 func (r results) writtenRows(name string, limits [2]float64) (rows []report.Row) {
-	if written := r.written[etcd].Median(); math.IsNaN(written) || written == 0 {
+	if written := r.written[etcd]; math.IsNaN(written) || written == 0 {
 		return nil
 	}
 	for i, storage := range storages {
-		row := newRow(name, "kB", r.written[storage], r.written[etcd])
+		row := newRow(name, "kB", r.writtenForEach(storage), r.writtenForEach(etcd))
 		row.Check(report.MaxValue(limits[i], row.Unit), row.Ours)
 		rows = append(rows, row)
 	}
