@@ -84,7 +84,10 @@ func (s *StoreStats) addSizes(reports []storeMember, view uint64) {
 			continue
 		}
 		s.MostSiblings = max(s.MostSiblings, r.MostSiblings)
-		if r.View == view && !r.Settling && !r.Partial && !r.Surplus && !r.Stale && r.DamagedShare == 0 {
+
+		// A node that is a replica of every key keeps a right count while it waits for a quorum.
+		steady := !r.Settling || r.NoQuorum && s.Copies == len(s.Nodes) && len(r.NextNodes) == 0
+		if r.View == view && steady && !r.Partial && !r.Surplus && !r.Stale && r.DamagedShare == 0 {
 			keys, bytes = keys+r.Keys, bytes+r.Bytes
 			counted++
 		}
