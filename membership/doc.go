@@ -69,11 +69,11 @@
 // passes messages, link events and timer ticks in, and executes the output.
 //
 // [Cluster.Insert], for example, queues a command for that server. The state machine writes an
-// operation on the new member's entry, and asks for a save. Once the state is on disk, it merges
-// the entry into its table, and gossips the entry to its neighbors. The server then publishes a
-// view, which is an immutable snapshot that lookups such as [Cluster.Owner] read without a lock.
-// A member that has missed the gossip sees a different digest in a later probe, and fetches the
-// parts of the table that differ.
+// operation on the new member's entry. If Config.Dir is set, it asks for a save, and waits
+// until the state is on disk. It then merges the entry into its table, and gossips the entry
+// to its neighbors. The server publishes a view, which is an immutable snapshot that lookups
+// such as [Cluster.Owner] read without a lock. A member that has missed the gossip sees a
+// different digest in a later probe, and fetches the parts of the table that differ.
 //
 // # Stopping a node
 //

@@ -21,7 +21,7 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	rel := c.identities.Track(link, listed && heard)
 	c.pools.wallet.Linked(id, link) // before the link carries any request
 
-	// A compatible peer is in this node's ring, or in none.
+	// A peer is compatible if it is in this node's ring, or if either of the two is in no ring.
 	if rel == identity.Compatible {
 		return nil
 	}

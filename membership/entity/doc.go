@@ -67,11 +67,11 @@
 // is dormant, the host first starts its server. One run of that server, until it stops
 // again, is an activation.
 //
-// The activation loads the state if it has none, runs the handler in a [Tx], and encodes
-// the new state. In memory mode the run then commits at once. In store mode the host
-// writes the state with a compare-and-swap, and holds the reply until that write succeeds.
-// The write includes a receipt of the call, so the caller can repeat a call whose reply
-// was lost: the entity answers from the receipt, and does not run the handler again.
+// The activation loads the state if it has none, runs the handler in a [Tx], and encodes the
+// new state. In memory mode the run then commits at once. In store mode the host writes a
+// changed state with a compare-and-swap, and holds the reply until that write succeeds. The
+// write includes a receipt of the call, so the caller can repeat a call whose reply was lost:
+// the entity answers from the receipt, and does not run the handler again.
 //
 // # Store mode
 //

@@ -60,9 +60,9 @@ func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func
 	if err == nil {
 		err = f()
 	}
-	if err != nil { // a connection that may still be in the transaction must not be used again
+	if err != nil {
 		if _, err := s.Conn.ExecContext(ctx, `ROLLBACK`); err != nil {
-			discard(s.Conn)
+			discard(s.Conn) // it may still be in the transaction
 		}
 		if unusable(err) {
 			return sqlbase.Unavailable(err) // no COMMIT was sent

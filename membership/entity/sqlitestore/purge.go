@@ -45,11 +45,11 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 		return 0, next, nil
 	}
 
-	// The statement checks each key again, because it may have been written since the search.
 	documents, err := s.hasDocuments(ctx)
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}
+	// The statement checks each key again, because it may have been written since the search.
 	err = s.update(ctx, func(tx *transaction) error {
 		for _, r := range rows {
 			removed, err := tx.exec(s.sql.purge, []byte(kind), []byte(r.key), cutoff, sqlbase.AlarmID(kind, r.key))

@@ -30,7 +30,8 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 			continue
 		}
 
-		// One failure undoes the whole transaction. The writes are then repeated separately, to find the one at fault.
+		// One failure undoes the whole transaction. A rejected document is the fault of w, so only w is repeated alone.
+		// Any other error may have been caused by any write, so each is repeated alone.
 		tx.fail(err)
 		if errors.Is(err, entity.ErrDocument) {
 			sqlbase.Isolate(batch, err, func(other *sqlbase.Write) bool { return other == w })

@@ -104,7 +104,7 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 	// leave.
 	known := placement.Merge(n.replica.Known(n.replica.ID), n.past.Entry(n.replica.Ring, nil))
 
-	// The tombstone is saved before it is announced, so that the node is still out after a crash.
+	// A durable node saves the tombstone before it announces it, so that the node is still out after a crash.
 	n.write(now, []replica.Operation{{ID: n.replica.ID, Known: known, Op: placement.Op{Kind: placement.Tomb, Reason: placement.Left}}}, nil,
 		func(now time.Time, err error, out *effect.Output) {
 			if err != nil {

@@ -81,7 +81,7 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 		return false
 	}
 
-	// Any other record comes from an earlier run or from a duplicate, and is superseded with a higher epoch.
+	// Any other record, such as one from an earlier run or from a duplicate, needs a higher epoch to supersede it.
 	if r.Epoch >= epochMax {
 		return false
 	}

@@ -114,7 +114,7 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 	past, recorded := e.pastOf(author)
 	for dot := range e.Context().Dots() {
 		switch i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor }); {
-		case i >= 0: // a kept author has superseded only its own earlier operations
+		case i >= 0: // the author's operations before the kept one are superseded
 			dot.Count = kept[i].Count - 1
 		case recorded: // of any other author, the kept operations have recorded what they have seen
 			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])

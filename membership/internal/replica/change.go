@@ -47,7 +47,7 @@ func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
 		}
 	}
 
-	// An ID that the table has never had counts toward its limit.
+	// An ID that the table lacks needs a new entry, which counts toward its limit.
 	fresh := 0
 	for _, o := range ops {
 		if err := placement.Check(o.ID, o.Op); err != nil {

@@ -50,7 +50,7 @@ func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil 
 		defer cancel()
 	}
 
-	// Most rows are among the first few, so a short listing comes before the long one.
+	// A short listing comes first, because it is cheap and may suffice; see firstRows.
 	for _, limit := range []int{firstRows, MaxRows} {
 		rows, _ := l.pending(ctx, limit)
 		if i := slices.IndexFunc(rows, func(r store.Row) bool { return listedID(r) == id }); i >= 0 {

@@ -79,10 +79,9 @@ func (h *Host) exportJournal(_ context.Context, q Request) (Reply, error) {
 			// All messages of one export share a source, so that an import can write them together.
 			row := messageRow("memory-"+q.Name, *e.Unsent)
 			row.Row.Message.Holder = holderName(h.Kind, h.Instance)
-
-			// The entry holds the record of a key from before it sent a message.
 			page.Unsent = append(page.Unsent, row)
 		default:
+			// The entry holds the record of a key from before it sent a message.
 			row, _ := recordRow(h.Kind, e.Key, e.Before, now)
 			page.Before = append(page.Before, SenderRow{row, e.Before.Version})
 		}

@@ -37,7 +37,7 @@ func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 		return err
 	}
 
-	// A destination without the status columns can keep only the errors.
+	// A destination without the status columns can keep only the errors of parked rows.
 	destination := store.InnerTable(c.to)
 	if destination == nil {
 		c.keepErrors(rows)

@@ -83,8 +83,8 @@ func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Pr
 
 	taken, contended := s.offer(d)
 	p := queue.Progress{Next: s.Next(), Contended: contended, Upcoming: s.Upcoming}
-	switch { // there may be more
-	case taken > 0:
+	switch {
+	case taken > 0: // there may be more
 		p.Next = time.Now()
 	case len(s.headers) >= maxHeaders: // reading more is pointless until the host has room
 		p.Next = later

@@ -128,8 +128,8 @@ func (s *Sender) runLane(to string, lane int) {
 			backoff.Reset()
 		}
 
-		// The number of lanes follows the receiver: one ends after a refusal or a slow reply, and one is added while
-		// states are waiting.
+		// The number of lanes follows the receiver. This lane may end after a refusal or a slow reply. Otherwise lanes
+		// are added while states are waiting.
 		switch {
 		case refused || slow:
 			if s.endLane(to, lane, false) {

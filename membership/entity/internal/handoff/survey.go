@@ -62,7 +62,7 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 		return true
 	}
 
-	// Ask all peers at once. Most have the right status already.
+	// Ask all peers at once. Those without an acceptable status remain pending.
 	var wg sync.WaitGroup
 	var pending []string
 	for _, id := range peers {

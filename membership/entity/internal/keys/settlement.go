@@ -86,7 +86,7 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.barrier.noteDrain(from, req.Drained)
-	if req.Drained != "" { // the caller reports that it has drained
+	if req.Drained != "" { // the caller is completing a drain
 		t.drained.note(req, time.Now())
 		t.drained.prune(t.epoch.Placement, time.Now())
 	}

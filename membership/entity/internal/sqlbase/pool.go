@@ -200,7 +200,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
 
-		// A connection that took long to arrive is pinged, which also measures the server's speed.
+		// If a long wait for the connection suggests a slow server, a ping measures its speed.
 		if err == nil && !rejected && p.mayBeSlow(time.Since(began)) {
 			failure := p.measure(ctx, conn, 2*limit)
 			if failure != nil {

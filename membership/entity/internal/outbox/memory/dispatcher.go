@@ -191,7 +191,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 		return
 	}
 
-	// A failed message stays for another attempt. An alarm leaves in any case, and returns to the schedule.
+	// A failed message usually stays for another attempt. An alarm leaves in any case, and the schedule decides whether
+	// it runs again.
 	if err != nil && !d.IsAlarm() {
 		x.messageFailed(d, took, err)
 	} else {

@@ -82,7 +82,7 @@ func Shortlist(rows []store.Row, limit int) (chosen []int) {
 		slices.SortFunc(g, byAge)
 	}
 
-	// Each group in trouble gives one row in a turn: its oldest remaining one, and then its newest.
+	// Each group in trouble gives one row in each turn, and alternates between its oldest and its newest remaining row.
 	for turn := range min(limit, len(rows)) {
 		for _, g := range groups[:waitingRows] {
 			switch {

@@ -69,8 +69,8 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	s.unconfirmed.prune(now)
 	s.conflicts.prune(s.byID, now)
 
-	// A key whose first row has not reached its handler is stalled. One whose handler runs for too long is overdue. The
-	// host has room for other keys beside either.
+	// A key whose first row is slow to reach its handler is stalled, which frees its slot for another key. A key whose
+	// handler runs for too long is overdue. It keeps its slot, but the host leases no reserve for that slot.
 	heads := s.headsLocked()
 	room := s.room()
 	for l, head := range heads {
