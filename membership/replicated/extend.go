@@ -47,6 +47,7 @@ type extension struct {
 
 // extend gives the values of a key at least the given deadline, and reports whether it has any.
 func (m *member) extend(ctx context.Context, key string, deadline uint64, clock *clockCheck) (found bool, _ error) {
+	// Take a place among the requests that this node has in progress (limiter.go).
 	held, err := m.limiterOf(key, true).enter(ctx)
 	if err != nil {
 		return false, err
@@ -62,7 +63,8 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 			return err
 		}
 
-		// The first failures are those of a race. Later ones last until a replica returns, or a deadline passes.
+		// A few quick attempts get past a race with another request. If they all fail, the cause lasts until a replica
+		// returns or a deadline passes, so pause between further attempts.
 		if failures++; failures > 3 {
 			held.leave(err) // such a wait is no load, and must not keep other keys waiting
 			held = place{}
@@ -109,7 +111,8 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 		return err
 	}
 
-	// before is the time until which the values certainly live. It is 0 if none of them needs a later deadline.
+	// cells holds the key's values with their new deadline. before is the earliest confirmed deadline that must move:
+	// the new one has to be stored before that time. It is 0 if no value needs a later deadline.
 	cells, before := r.record.Raised(x.deadline, v.Number)
 	x.found = len(cells) > 0
 	switch {
@@ -121,6 +124,8 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	case before != 0 && before <= r.now:
 		return errTooLate // a raise would only prolong the time in which no deadline is confirmed
 	}
+
+	// Some deadline must move, or the replicas do not all have the later one yet.
 	return x.raise(l, v, stored, cells, before)
 }
 

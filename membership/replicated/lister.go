@@ -200,9 +200,12 @@ func (r *lister) appendMerged(keys []listedKey, parts []disk.ListReply, fromAll 
 			return keys
 		}
 
-		// Take the key from each part that has it. The replicas agree if all have it, with the same hash. A hash of 0
-		// stands for a value that may have expired, which only a read can decide.
+		// Take the lowest key off each part that has it.
 		var data []byte
+
+		// agreed ends up true if every part has the key with the same hash. A hash of 0 stands for a value that may
+		// have expired, which only a read can decide. lapsed ends up true if the key has expired on every replica that
+		// has it.
 		agreed, lapsed := hash != 0, fromAll
 		for i := range parts {
 			p := &parts[i]

@@ -163,6 +163,8 @@ func (cs *Children) move(it *item, key string, value any) error {
 
 	// Both endpoints are now locked. A request belongs to one endpoint, so the child gets a new one in its place.
 	lane := ep.box.laneOfRun()
+
+	// A plain cast has no request, and moves as it is.
 	moved := item{event: it.event, value: value, from: it.from, size: it.size}
 	if it.req != nil {
 		moved.req, err = ep.replaceLocked(it.req, c.ep)

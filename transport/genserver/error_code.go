@@ -32,7 +32,8 @@ func handlerError(err error) (seen error) {
 		return err
 	}
 
-	// An overloaded entity refuses most calls with a sentinel, and searching each for causes would cost it capacity.
+	// A sentinel from NewError wraps nothing, so it is safe unless it has one of the transport's codes. Skipping the
+	// search matters to a server that refuses most of its calls with such an error.
 	if e, ok := err.(*codedError); ok && !transport.KnownCode(e.code) {
 		return err
 	}
@@ -54,7 +55,8 @@ func handlerError(err error) (seen error) {
 		// The handler has returned a code such as that of ErrOverload. The prefix shows that it came from the handler.
 		return &Error{Code: transport.CodeOfHandler + found.code, Text: textOf(err), Data: found.data}
 	case transport.NotDelivered(&RequestError{Err: err}):
-		// The code is harmless, but the caller's NotDelivered would find a later error in the tree.
+		// The first code is harmless, but err also wraps or joins another error that means "not delivered". Return only
+		// the code, so that the caller cannot find that other error.
 		return &Error{Code: found.code, Text: textOf(err), Data: found.data}
 	}
 	return err

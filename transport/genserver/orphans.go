@@ -2,6 +2,8 @@ package genserver
 
 // This file keeps the messages of a supervisor's children while the supervisor itself is restarted. It
 // halts its children, and leaves their endpoints on its own. The next incarnation adopts them by name.
+//
+// A supervisor's gap is the time between two of its incarnations.
 
 import (
 	"slices"

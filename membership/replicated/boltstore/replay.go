@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// This file applies the logs after a start. A log holds numbered frames, one for each Write. The file's sequence is the
+// number of the last frame that it includes. To fold is to copy the entries of the logs into the file.
+
 // A storage tells the store of lost writes by an entry with lostKey, whose value is the reason.
 const (
 	lostKey    = "lost"
@@ -22,6 +25,9 @@ func (s *Storage) replay(ctx context.Context) error {
 	// This run numbers its frames from a random start, so that they cannot be mistaken for those of another run.
 	var random [8]byte
 	rand.Read(random[:])
+
+	// This run numbers its frames from a random start, so that they cannot be mistaken for those of another run. Bit 62
+	// keeps the number far from 0, and bit 63 stays free for hasLogs.
 	s.last = 1<<62 | binary.BigEndian.Uint64(random[:])>>2 // see maxFrames
 
 	// The file's sequence is the number of the last frame that it includes. Only later frames are needed.
@@ -66,6 +72,8 @@ func (s *Storage) replay(ctx context.Context) error {
 	}
 	s.tables.Store(&tables{newer: t})
 	s.foldAll(ctx)
+
+	// The first batch of each run goes straight into the file, whose sequence then belongs to this run.
 	s.logging = false // the first batch of each run is direct
 	return ctx.Err()
 }

@@ -129,11 +129,12 @@ func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 	tail, free := f.end-used, int64(stats.FreeAlloc)
 	usable := tail + free
 	if !usesSpare {
-		// A commit that adds data may take only free pages. If deletions have used part of the spare, it must also
-		// leave as many free pages in their place, because the tail cannot grow again.
+		// A commit that adds data must leave the spare, so it may take only free pages. Deletions may already have used
+		// part of the spare, and the tail cannot grow again. As many free pages then stay unused in its place.
 		usable = min(free, usable-spare)
 
-		// Do not count on the free pages that a commit of this size has already found to be too scattered.
+		// A commit of this size has failed before, because the free pages were too scattered. Do not count on those
+		// pages.
 		if size >= f.failedSize {
 			usable -= f.fragments
 		}

@@ -1,6 +1,9 @@
 package disk
 
 // This file has a replica's side of listings and exports.
+//
+// In an export, one replica of each range of keys sends the records. The others send only their hashes, which confirm
+// them.
 
 import (
 	"bytes"

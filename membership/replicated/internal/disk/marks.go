@@ -1,6 +1,10 @@
 package disk
 
 // This file has the marks by which a disk is found to be restored from a backup. Package witness explains them (rule 14).
+//
+// A mark is the number of a disk's last commit. Each node remembers the latest mark that it has seen of each disk. A
+// disk whose own number is lower than a remembered mark has gone back in time. An epoch is the time between two
+// accepted losses, each of which clears all marks.
 
 import (
 	"maps"
@@ -120,8 +124,8 @@ func (d *Disk) SaveMarks() error {
 	return d.locked(func() error {
 		v := d.newest()
 
-		// The node has learned of a view that it has yet to store. If that view accepts a loss, the marks have started
-		// afresh. Stored beside the old view, they would hide after a crash that this disk was restored.
+		// Wait until the newest view is stored. That view may begin a new epoch, whose marks are empty. If they were
+		// stored first, a crash would leave the old view with empty marks, and a restored disk would seem intact.
 		if d.state.Load().View.Number != v.Number {
 			return nil
 		}

@@ -1,6 +1,9 @@
 package disk
 
 // This file compares what a scan has shown with the inventory, while commits change both (rule 16).
+//
+// The inventory has the number of records in each bucket, which is a small range of keys. A scan that shows fewer has
+// missed a record, because of damage.
 
 import (
 	"errors"

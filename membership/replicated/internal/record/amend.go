@@ -1,6 +1,9 @@
 package record
 
 // This file changes the deadlines of values, without the values (rules 18 and 21).
+//
+// A value has a deadline, and a confirmed deadline that is not later. The two differ while an extension is not known to
+// have succeeded.
 
 // An Amendment is a change that a replica makes to some of its own cells. Unlike a merge, it depends on their state.
 type Amendment byte

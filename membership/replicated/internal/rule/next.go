@@ -2,6 +2,15 @@ package rule
 
 import "slices"
 
+// This file decides when the next view is due.
+//
+// A view has two placements of the keys, Old and New. It is steady if they are equal, and joint during a handoff from
+// Old to New. The target is the placement that the ring now calls for. In each view, every replica makes one pass, in
+// which it copies what the others have.
+//
+// Synced is the last steady view whose pass all replicas have finished. Tombstones that are older than Horizon are
+// dropped. In a tight view, a full replica may finish its pass without the records that it has no room for.
+
 // A Replica holds the leader's facts about one replica of the placement New.
 type Replica struct {
 	Serves   bool // it has answered the poll, and its disk counts toward quorums
@@ -61,8 +70,9 @@ func Next(v View) Verdict {
 		// Every replica has finished the pass, so all have the changes from before this view.
 		next.Due, next.Synced = true, v.Number
 
-		// Horizon trails Synced by one complete view, and never falls. The stamps of a tight view must first reach
-		// all replicas, and a handoff or a repair in between may have dropped them (rule 23).
+		// Horizon follows Synced, one complete view behind, and never falls. After a tight view, a full replica may
+		// still lack some deletions. So Horizon then advances only if the previous view was synced too, with no handoff
+		// or repair in between (rule 23).
 		if v.LastTight < v.Synced || AllCopiesInView(v.Number, v.Synced) {
 			next.Horizon = max(v.Horizon, v.Synced)
 		}
