@@ -255,8 +255,7 @@ func (c *callTable) release(p *pendingCall) {
 // cost of scanning: with 100,000 calls in flight, a call times out up to 10 ms late.
 const scanPause = 100 * time.Nanosecond
 
-// expire fails the calls whose deadline has passed, and arms the timer for the next
-// one.
+// expire fails the calls whose deadline has passed, and arms the timer for the earliest remaining deadline.
 func (c *callTable) expire() {
 	now := time.Now()
 	type lateCall struct {
@@ -265,7 +264,7 @@ func (c *callTable) expire() {
 	}
 	var late []lateCall
 
-	// One scan fails the late calls, and finds the earliest deadline of the others.
+	// One scan fails the late calls, and finds the earliest deadline of the remaining calls.
 	c.mu.Lock()
 	c.next = time.Time{}
 	var next time.Time
@@ -280,6 +279,7 @@ func (c *callTable) expire() {
 		}
 	}
 
+	// A scan visits every slot, so the pause before the next scan grows with the table; see scanPause.
 	if !next.IsZero() && c.err == nil {
 		if pause := now.Add(time.Duration(len(c.slots)) * scanPause); next.Before(pause) {
 			next = pause

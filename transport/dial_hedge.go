@@ -12,8 +12,9 @@ import (
 // second dial retransmits 0.4 s before the timeout, which leaves time for a handshake.
 const hedgeAfter = dialTimeout - 1400*time.Millisecond
 
-// dialHedged connects to addr, with a second dial if the first is slow. The first continues,
-// because the path may be slow rather than broken, and only its error is reported.
+// dialHedged connects to addr, and starts a second dial if the first dial has not returned after hedgeAfter. The first
+// dial continues, because the path may be slow rather than broken. If both dials fail, dialHedged returns the error of
+// the first dial.
 func dialHedged(ctx context.Context, network Network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

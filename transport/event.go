@@ -284,8 +284,8 @@ func (k *Kernel) lost(node, server string, n uint64, reason string) {
 	k.report(Event{Kind: Lost, Node: node, Server: server, Count: n, Reason: reason})
 }
 
-// add queues an event or coalesces it with a queued one, so that neither a flood of
-// losses nor a flapping node grows the queue without bound. q is locked.
+// add queues an event, or coalesces it with a queued event of the same topic, so that neither a flood of losses nor a
+// flapping node grows the queue without bound. l is the link of a LinkUp or LinkDown event. q is locked.
 func (q *events) add(l *link, e *Event) {
 	if q.queue == nil {
 		q.queue, q.topics, q.losses = list.New(), make(map[topic]*list.Element), 0
@@ -304,20 +304,22 @@ func (q *events) add(l *link, e *Event) {
 	case LinkUp:
 		of = topic{link: l} // so that the LinkDown of l can find it
 	case LinkDown:
-		// If the queue is full and still has the LinkUp, one Flapped event replaces the pair.
+		// If the queue is full and still holds the LinkUp of l, a Flapped event replaces both events. Otherwise the
+		// LinkUp is delivered as usual, and no later event needs to find it.
 		if full && q.remove(topic{link: l}) != nil {
 			q.addLoss(&Event{Kind: Flapped, Time: e.Time, Node: e.Node, Count: 1})
 			return
 		}
 		delete(q.topics, topic{link: l})
 	case DialFailed, GaveUp:
-		// In a full queue, the latest event replaces the earlier one, and counts it.
+		// In a full queue, e replaces the node's earlier event of the same kind. Count is the number of events that e
+		// has replaced.
 		if full {
 			if earlier := q.remove(of); earlier != nil {
 				e.Count = earlier.Count + 1
 			}
 		}
-	default:
+	default: // Dropped, Unconfirmed, Lost, and the kinds that only the logger receives
 		q.addLoss(e)
 		return
 	}

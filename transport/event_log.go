@@ -21,7 +21,8 @@ const streamsFull EventKind = -2
 // repliesCut is another: a connection to Node is closing, although Count long replies have not been sent.
 const repliesCut EventKind = -3
 
-// describeEvent returns the level and the message with which e is logged.
+// describeEvent returns the level and the message with which e is logged. An event for which no case returns is
+// routine, and is logged at level Debug.
 func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 	switch {
 	case e.Kind == serverFull:
@@ -33,7 +34,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 	case e.Kind == GaveUp:
 		return slog.LevelWarn, "stopped redialing after too many failed attempts"
 	case e.Kind == DialFailed && isTLSRejection(e.Err) && k.local.Keys == nil:
-		// With keys there is no certificate to check, and a new node is rejected until its key has spread.
+		// Config.Keys is exempt. It has no certificate to check, and a new node is routinely rejected until the other
+		// nodes have learned its key.
 		return slog.LevelWarn, "TLS handshake failed; check the certificates of both nodes"
 	case (e.Kind == DialFailed || e.Kind == Refused) && session.IsTooOld(e.Err):
 		return slog.LevelWarn, "cannot connect to a node whose version is too old; upgrade it"
@@ -42,7 +44,8 @@ func (k *Kernel) describeEvent(e *Event) (slog.Level, string) {
 			return slog.LevelInfo, e.Kind.String()
 		}
 	case k.isBestEffort(e.Server), e.Reason == reasonNotConnected:
-		// The sender repairs the loss, or has received an error.
+		// These losses need no warning. The protocol of a best-effort server recovers by itself, and a sender that
+		// found no connection has received an error.
 	case e.Kind == Unconfirmed:
 		return slog.LevelWarn, "casts may be lost: the connection broke before they were acknowledged"
 	case e.Kind == Dropped:
@@ -67,10 +70,10 @@ func isTLSRejection(err error) bool {
 	return !brokeOff && !isTimeout(err) && !isReset(err) && !errors.Is(err, context.Canceled)
 }
 
-// logEvent logs an event. Warnings have a limit on repeats.
+// logEvent logs an event. Warnings go to k.failures, which limits repeats.
 func (k *Kernel) logEvent(e *Event) {
 	if e.Kind == Refused && e.Reason != reasonStatus {
-		return // the gate logs unauthenticated clients
+		return // k.gate, which guards the listener, logs the clients that fail to authenticate
 	}
 	level, message := k.describeEvent(e)
 	log := k.log
@@ -87,15 +90,17 @@ func (k *Kernel) logEvent(e *Event) {
 			args = append(args, name, value)
 		}
 	}
-	if level >= slog.LevelWarn && e.Kind > 0 {
-		add("event", e.Kind.String()) // so that a search for the kind finds the line
+	isPublicKind := e.Kind > 0 // the kinds that only the logger receives are negative, and have no name
+	if level >= slog.LevelWarn && isPublicKind {
+		add("event", e.Kind.String()) // the message of a warning lacks the kind, for which an operator may search
 	}
 	add("server", e.Server)
 	add("addr", e.Addr)
 	add("via", e.Peer.Via)
 	add("reason", e.Reason)
 
-	// The counts of losses must add up in the log, also those of omitted repeats.
+	// The logged counts of losses must add up to the total. If k.failures omits a record as a repeat, it adds the
+	// record's failurelog.Count to a later record.
 	switch {
 	case e.Count == 0:
 	case e.Kind == Dropped, e.Kind == Unconfirmed, e.Kind == Lost, e.Kind == repliesCut:

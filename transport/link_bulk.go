@@ -13,8 +13,9 @@ import (
 // record.
 const pieceMax = 3 * wire.ChunkMax
 
-// sendData sends up to pieceMax bytes of a stream. It blocks while the pacer or the bulk
-// lane has no capacity.
+// sendData sends up to pieceMax bytes of the stream sid. It blocks while the pacer or the bulk lane has no capacity.
+// The pacer limits the stream data in flight, so that a transfer does not delay calls. The bulk lane is the part of the
+// outbox that buffers stream data.
 func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 	o.mu.Lock()
 	if o.pacer == nil {
@@ -40,6 +41,7 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 			*b = wire.AppendData(*b, sid, chunk)
 		}
 
+		// At intervals the pacer asks for a mark: a ping behind the chunks, whose PONG confirms that they have arrived.
 		if p.Add(n, now) {
 			*b = o.link.appendMark(*b, p.Mark(now))
 		}
@@ -49,32 +51,36 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
 	return nil
 }
 
-// lockForData is like lock, but first waits until chunks may be sent. It returns the number
-// of bytes and the current time.
+// lockForData waits until the pacer p and the bulk lane allow more chunks, and returns with o locked. It returns the
+// number of bytes that may be sent, and the current time. After an error o is unlocked.
 func (o *outbox) lockForData(ctx context.Context, p *pace.Pacer) (int, time.Time, error) {
 	for {
 		if err := o.lock(); err != nil {
 			return 0, time.Time{}, err
 		}
 		now, b := time.Now(), &o.fill.lanes[laneBulk]
-		p.Observe(o.link.beside.Load(), now)
+		p.Observe(o.link.beside.Load(), now) // the pacer is stricter while requests share the link
+
+		// Without a time limit, the wait below lasts until the writer takes the batch or a PONG confirms chunks.
 		var limit *timeLimit
 		switch n, wait := p.Allow(now); {
 		case len(*b) > laneMax-pieceMax:
-			// Wait until the writer takes the batch.
+			// The lane has no room for another piece.
 		case n > 0:
 			return n, now, nil
 		case wait > 0:
+			// The pacer spreads the chunks over time, and the next chunk is not due yet.
 			limit = &timeLimit{deadline: now.Add(wait)}
 		case p.Pending() == 0:
-			// The limit is now below the bytes sent since the last mark. Send a mark, so that the peer
-			// confirms them.
+			// Too many bytes are unconfirmed, and no PONG is on its way to confirm them. That happens if the pacer has
+			// reduced its allowance since the last mark, which is a ping behind the chunks. Send another mark, or the
+			// wait would never end.
 			*b = o.link.appendMark(*b, p.Mark(now))
 			o.unlockAndFlushSoon()
 			continue
 		}
 
-		// The limit only ends a pause of the pacer, so its timeout is not an error.
+		// Reaching the time limit only means that the next chunk is due, so only the end of ctx is an error.
 		if err := o.unlockAndWait(ctx, limit); err != nil && ctx.Err() != nil {
 			return 0, now, ctxError(ctx)
 		}

@@ -236,10 +236,11 @@ type watched struct {
 	over  bool // the link has ended
 }
 
-// watch adds a remote monitor of name. It reports false if no such service is
-// registered. An error is a protocol violation.
+// watch adds a peer's monitor of the local service name. w holds the peer's link and the ID of the monitor. watch
+// reports false if no such service is registered. An error is a protocol violation.
 func (r *registry) watch(name string, w CallRef) (bool, error) {
-	// Wait for the DOWN frames that are being queued; see registry.telling.
+	// Wait until the DOWN frames of terminated services are queued. Otherwise a monitor that is moving to a new link
+	// could be answered there before its DOWN on the old link; see registry.telling.
 	r.telling.Lock()
 	defer r.telling.Unlock()
 	r.mu.Lock()
@@ -249,7 +250,7 @@ func (r *registry) watch(name string, w CallRef) (bool, error) {
 	_, twice := of.names[w.corr]
 	switch {
 	case of.over:
-		return true, nil // there is no peer to notify
+		return true, nil // the link has ended, so there is no peer to notify
 	case twice:
 		return false, protocolError("monitor %d already exists", w.corr)
 	case len(of.names) >= watchersMax:

@@ -123,15 +123,18 @@ func (q *queue) fits(names []string, m *Message, c *Config) bool {
 
 // push adds a cast and returns the casts that were dropped as a result.
 func (q *queue) push(names []string, m *Message, lenMax, bytesMax int) []queued {
+	// The lanes are indexed by priority: 0 is urgent, and 1 is normal.
 	lane := 1
 	if m.Urgent {
 		lane = 0
 	}
 	e := queued{names: names, m: *m}
-	e.m.Hdr, e.m.Body = bytes.Clone(m.Hdr), bytes.Clone(m.Body)
+	e.m.Hdr, e.m.Body = bytes.Clone(m.Hdr), bytes.Clone(m.Body) // the caller may reuse them
 	q.lanes[lane] = append(q.lanes[lane], e)
 	q.len++
 	q.bytes += e.bytes()
+
+	// Count the cast for each of its servers, so that a later request to such a server does not overtake it.
 	if q.unsent == nil {
 		q.unsent = make(map[string]int)
 	}

@@ -51,7 +51,8 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader, buffered bool) 
 // replyLong sends, in the background, a reply that has a stream or a chunked body.
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 	// The reply stays in memory until it has been sent, so a peer that does not read must not accumulate replies
-	// without limit.
+	// without limit. owed is the memory of this reply, and most is the limit for all unsent long replies of the link.
+	// The inner min prevents an overflow.
 	owed := owedFor(body, stream)
 	most := max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)
 	ctx, ok := l.outs.beginReply(corr, stream != nil, owed, most)
@@ -69,7 +70,7 @@ func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 		}
 
 		o, err := l.openReply(ctx, wire.Msg{Corr: corr, Mode: wire.ModeReplyStream, Body: body})
-		l.outs.endReply(corr, owed) // the stream outlives its call
+		l.outs.endReply(corr, owed) // the reply counts as sent once its stream is open, which may then last for long
 		if err != nil {
 			closeReader(stream)
 			return

@@ -152,7 +152,7 @@ func (k *Kernel) Stats() Stats {
 
 	s.Relaying = k.relay.len()
 	for _, l := range k.links() {
-		if !l.attached.Load() || l.isGone() {
+		if !l.attached.Load() || l.isGone() { // a link counts from its acceptance by both nodes to its end
 			continue
 		}
 		s.Links++

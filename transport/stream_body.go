@@ -83,8 +83,11 @@ func (a *assembly) result() ([]byte, int) {
 	return nil, a.state
 }
 
-// data implements [inStream]. It appends a chunk to the body, and grants credit for more.
+// data implements [inStream]. It appends a chunk to the body, and grants credit for more. Credit is the number of bytes
+// that the peer may send without waiting.
 func (a *assembly) data(chunk []byte, now time.Time) error {
+	// Measure the rate and the round-trip time of the path. They determine the window: the total credit that keeps the
+	// path busy.
 	l := a.link
 	p, s := l.path(), &l.ins
 	window := p.MeasureBodies(len(chunk), now, l.k.config.WindowMax)
@@ -107,7 +110,7 @@ func (a *assembly) data(chunk []byte, now time.Time) error {
 	a.buf = append(a.buf, chunk...)
 	a.credit -= len(chunk)
 	a.kind().held += len(chunk)
-	grants := a.kind().grants()
+	grants := a.kind().grants() // the requests or the replies, whichever a belongs to
 	s.mu.Unlock()
 	a.link.grant(grants)
 	return nil
@@ -143,11 +146,12 @@ func (a *assembly) end(err error) {
 		err = fmt.Errorf("got %d bytes, want %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
 	}
 
+	// The body no longer counts toward the memory of incomplete bodies, so other bodies may get credit below.
 	kind := a.kind()
 	kind.held -= len(a.buf)
 	kind.open = slices.DeleteFunc(kind.open, func(b *assembly) bool { return b == a })
 
-	// A complete request body counts toward the backlog until its request leaves.
+	// A complete request body counts toward the peer's backlog until its request is delivered or discarded.
 	a.state, a.err = assembled, err
 	switch {
 	case err != nil:
@@ -161,7 +165,7 @@ func (a *assembly) end(err error) {
 	grants := kind.grants()
 	s.mu.Unlock()
 
-	// Both steps may write to the connection, and done locks the streams again.
+	// The lock must be released first. Both calls may write to the connection, and done takes the lock again.
 	a.link.grant(grants)
 	a.done()
 }
@@ -222,24 +226,27 @@ func (l *link) grant(grants []grant) {
 	}
 }
 
-// grants computes the additional credit for each body. Each may have streamCredit, and
-// the oldest ones share the larger window that the path needs. The streams are locked.
+// grants computes the additional credit for each body, which is the number of further bytes that the peer may send. The
+// window of a body is the most credit that it may have. Every body may have a window of streamCredit. A long network
+// path needs a larger total, ins.window, which the oldest bodies get first. The streams are locked.
 func (b *bodies) grants() []grant {
 	var out []grant
-	shared := 0
+	shared := 0 // the part of ins.window that older bodies have taken
 
-	// One body is exempt from the memory limit. Otherwise incomplete bodies could fill the limit, and none of them
-	// could ever complete.
+	// One body is exempt from the memory limit of bodiesHeld times BodyMax. Otherwise incomplete bodies could fill the
+	// limit, and none of them could ever complete. The exempt body is the oldest that waits for no other request: a
+	// reply, or a request at the head of its backlog queue.
 	exempt := slices.IndexFunc(b.open, func(a *assembly) bool { return a.first || !a.request })
 	for i, a := range b.open {
 		if i != exempt && b.held/bodiesHeld > a.link.k.config.BodyMax {
 			continue
 		}
-		if a.request && !a.link.peer.backlog.allowsCredit(a.first) {
+		if a.request && !a.link.peer.backlog.allowsCredit(a.first) { // too many complete bodies wait for services
 			continue
 		}
 
-		// The window of a body exceeds streamCredit only as far as the link's budget for growth allows.
+		// The window of a body exceeds streamCredit only as far as the link's memory budget allows. a.extra is the
+		// excess that the body has already taken from that budget.
 		left := a.size - len(a.buf)
 		window := min(max(a.link.ins.window-shared, streamCredit), left)
 		if more := window - streamCredit - a.extra; more > 0 {

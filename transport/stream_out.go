@@ -114,7 +114,7 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	defer l.pumps.Add(-1)
 	buf := make([]byte, wire.ChunkMax)
 	for {
-		// Take credit before reading, so that no data is read that cannot be sent.
+		// Take flow-control credit before reading, so that no data is read that cannot be sent.
 		n, err := o.spend(ctx, len(buf))
 		if err != nil {
 			l.out.sendEnd(o, err)
@@ -136,7 +136,8 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 		case readErr != nil:
 			l.out.sendEnd(o, readErr)
 			return
-		case got == len(buf) && got < pieceMax: // a short or slow stream keeps the small buffer
+		case got == len(buf) && got < pieceMax:
+			// The reader has filled the small buffer, so use a larger one. A short or slow stream never needs it.
 			buf = make([]byte, pieceMax)
 		}
 	}

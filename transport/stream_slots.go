@@ -78,9 +78,11 @@ type streamClass struct {
 	urgent bool
 }
 
-// open opens a stream for a request or a reply. castTo is the server if the stream is
-// the body of a cast. At the limit, open returns a nil stream and a channel to wait on. A
-// caller that has received from it must call open again, or else passTurn.
+// open opens a stream for a request or a reply. castTo is the server if the stream is the body of a cast.
+//
+// If the limit for the stream's kind is reached, open returns a nil stream and a channel to wait on. Each stream that
+// ends wakes only one waiter of a class. A waiter that was woken must therefore call open again, or else call passTurn
+// to wake the next waiter.
 func (s *outStreams) open(class streamClass, castTo string) (o *outStream, freed <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -62,8 +62,9 @@ func (d *valueDecoder) general(p *plan, to reflect.Value, data []byte) error {
 	return d.value(p.elem, to.Elem(), data)
 }
 
-// value decodes one checked item into v, which is addressable. It handles text values, and the containers that may lead
-// to one. The empty cases leave the item to the library.
+// value decodes one item, which checkItem has accepted, into v, which is addressable. p is the plan of v's type, and
+// p.custom reports that the CBOR library cannot decode the type or a type within it. value itself decodes text values,
+// and the containers that may lead to a custom type. The empty cases leave the item to the library.
 func (d *valueDecoder) value(p *plan, v reflect.Value, item []byte) error {
 	major, n, content := splitHead(item)
 	kind := v.Kind()
@@ -128,8 +129,10 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 		if err := d.value(p.key, key, keyItem); err != nil {
 			return within("[key]", err)
 		}
+
+		// A key of interface type may now hold a []byte, which cannot be a map key. Convert it as the library does.
 		if b, ok := reflect.TypeAssert[[]byte](key); ok {
-			key.Set(reflect.ValueOf(cbor.ByteString(b))) // as the library does for an interface key
+			key.Set(reflect.ValueOf(cbor.ByteString(b)))
 		}
 		if !key.Comparable() {
 			return errKey
@@ -139,7 +142,7 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 			return within("[value]", err)
 		}
 		m.SetMapIndex(key, value)
-		if m.Len() == i { // the key has replaced an earlier one
+		if m.Len() == i { // the map has not grown, so the key is a duplicate
 			return errDuplicate
 		}
 	}
@@ -156,13 +159,16 @@ func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte)
 
 // structFromMap decodes the entries in content into the fields of v.
 func (d *valueDecoder) structFromMap(p *plan, v reflect.Value, content []byte) error {
+	// Hidden fields, such as unexported fields, travel in one entry that holds the struct's MarshalText. Restore them
+	// first, because that step resets the other fields.
 	if p.hidden != nil {
 		if err := restoreHidden(p, v, content); err != nil {
 			return err
 		}
 	}
 
-	// The entries that are no fields are kept as they are encoded, if the struct has an UnknownFields.
+	// If the struct has an UnknownFields, it keeps the encoded entries that match no field. The entry of the hidden
+	// fields is not among them.
 	var unknown []byte
 	for len(content) > 0 {
 		key, rest := splitItem(content)
@@ -179,7 +185,7 @@ func (d *valueDecoder) structFromMap(p *plan, v reflect.Value, content []byte) e
 			continue
 		}
 		f := &p.fields[i]
-		if err := d.value(f.plan, fieldAt(v, f.index, true), item); err != nil {
+		if err := d.value(f.plan, fieldAt(v, f.index, true), item); err != nil { // true allocates embedded pointers
 			return within("."+f.name, err)
 		}
 	}

@@ -22,7 +22,7 @@ func DroppedFields(data []byte, t reflect.Type) (set map[string]bool) {
 
 type droppedFields map[string]bool
 
-// search adds the dropped fields of one item of p's type.
+// search adds to d the fields in item that decoding into p's type would drop. path is the path of the item.
 func (d droppedFields) search(path string, p *plan, item []byte) {
 	// The depth is limited, because a pointer type can refer to itself.
 	for depth := 0; p.typ.Kind() == reflect.Pointer && p.elem != nil && depth < NestMax; depth++ {
@@ -30,11 +30,13 @@ func (d droppedFields) search(path string, p *plan, item []byte) {
 	}
 	major, n, rest := splitHead(item)
 
-	// Only a container has fields, and a type with its own encoding may use any keys.
+	// Only a container has fields. A type with its own marshaler or unmarshaler may use any keys, so nothing can be
+	// said about it.
 	if !isContainer(major) || p.form != formKind || p.dynamic && p.handlesCBOR() {
 		return
 	}
 
+	// Search each element with the plan that would decode it. If no case applies, the item does not match the type.
 	kind := p.typ.Kind()
 	for i := range int(n) {
 		var key, value []byte

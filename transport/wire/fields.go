@@ -73,8 +73,8 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 		}
 	}
 
-	// Search the embedded structs breadth first. A type that was embedded at a shallower level is shadowed, and one
-	// that is embedded twice at this level is ambiguous. Neither contributes fields.
+	// Search the embedded structs breadth first. A struct type contributes no fields if it was already embedded at a
+	// shallower level, which shadows it, or if it is embedded twice at this level, which is ambiguous.
 	visited := make(map[reflect.Type]bool)
 	for level := []embedding{{typ: p.typ}}; len(level) > 0; {
 		var next []embedding
@@ -100,6 +100,8 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 	if p.toArray && p.unknown != nil {
 		p.form, p.err = formInvalid, fmt.Errorf("type %v: UnknownFields cannot be combined with toarray", p.typ)
 	}
+
+	// A struct that would lose all of its data is refused, instead of being sent as an empty map.
 	if len(p.fields) == 0 && len(omitted) > 0 && p.err == nil {
 		p.form = formOpaque
 		p.err = fmt.Errorf("type %v has no field that can be sent: export a field, or implement both MarshalText and UnmarshalText", p.typ)
@@ -107,8 +109,9 @@ func (b planner) planStruct(p *plan) (omitted []omittedField) {
 	return omitted
 }
 
-// addFields adds the direct fields of e to p.fields, next or omitted.
-// next collects the embedded structs whose fields are promoted, for the next level of the search.
+// addFields sorts each direct field of the struct e into one of three lists, and returns the last two. p.fields gets
+// the fields that are encoded. next gets the embedded structs whose fields are promoted, for the next level of the
+// search. omitted gets the fields that hold data but are not encoded.
 func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omittedField) ([]embedding, []omittedField) {
 	for i := range e.typ.NumField() {
 		sf := e.typ.Field(i)
@@ -134,15 +137,17 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 		options := strings.Split(tag, ",")
 		name, options := options[0], options[1:]
 		if !sf.IsExported() && sf.Type.Kind() == reflect.Pointer {
-			p.custom = true // the library cannot allocate it
+			p.custom = true // the CBOR library cannot allocate this pointer, so this package decodes the struct
 		}
 		if embeds && name == "" {
-			// A struct that is encoded as an array always promotes, as in the library.
+			// An embedded struct without a name in its tag promotes its fields, unless it can be encoded only by its
+			// own marshaler. If the outer struct is an array, the fields are always promoted, as in the library.
 			if p.toArray || !marshalsWhole(indirect(sf.Type)) {
 				next = append(next, embedding{indirect(sf.Type), f.name + ".", f.index})
 				continue
 			}
-			// It has no field to promote, so it becomes one field, which the library does not see.
+			// The embedded struct has no field to promote, so it becomes one field. The library does not know that
+			// field, so this package decodes the outer struct.
 			f.embedded, p.custom = true, true
 		}
 		p.exposes = p.exposes || !sf.IsExported() // reflect can read such a field only by its address
@@ -183,16 +188,19 @@ func (p *plan) setKey(f *field, name string, options []string) {
 	}
 }
 
-// resolveConflicts sorts the fields by key. Of several fields with one key, it keeps
-// the least deeply embedded one, or else the only tagged one, or else none.
+// resolveConflicts sorts p.fields by key. If several fields have the same key, the least deeply embedded field wins. At
+// equal depth, a tagged field wins over untagged fields. If there is still a tie, no field wins. The losers are
+// removed, and appended to omitted.
 func (p *plan) resolveConflicts(omitted []omittedField) []omittedField {
-	// A lower rank wins.
+	// A lower rank wins. Depth counts twice, so that a tag only breaks a tie.
 	rank := func(f field) int {
 		r := 2 * len(f.index)
 		if !f.tagged {
 			r++
 		}
-		if f.embedded { // the library does not see it, so it must not displace a field
+
+		// The library ignores an embedded struct that is encoded as one field, so that field loses to all others.
+		if f.embedded {
 			r += 1 << 20
 		}
 		return r

@@ -99,6 +99,7 @@ func checkItem(data []byte, depth, itemsMax int) (rest []byte, err error) {
 		}
 	}
 
+	// Reject duplicate map keys. They are in canonical form, so equal keys are adjacent once sorted.
 	slices.SortFunc(keys, bytes.Compare)
 	if len(slices.CompactFunc(keys, sameKey)) < len(keys) {
 		return nil, errDuplicate

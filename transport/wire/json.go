@@ -185,7 +185,8 @@ func (p *plan) hasKind(kind reflect.Kind) bool {
 	return p != nil && p.form == formKind && p.typ.Kind() == kind
 }
 
-// appendJSONNumber appends a number as an integer if it is one and p's type is no float, and otherwise as a float.
+// appendJSONNumber appends the item for a JSON number. The item is an integer if the text is an integer and p's type is
+// not a float. Otherwise it is a float. p is nil if the type is unknown.
 func appendJSONNumber(dst []byte, text string, p *plan) ([]byte, error) {
 	if !p.isFloat() {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -194,7 +195,7 @@ func appendJSONNumber(dst []byte, text string, p *plan) ([]byte, error) {
 		if n, err := strconv.ParseUint(text, 10, 64); err == nil {
 			return AppendValue(dst, n)
 		}
-		if n, ok := parseLongNegative(text, p); ok {
+		if n, ok := parseLongNegative(text, p); ok { // CBOR's integers reach down to -2^64
 			return appendHead(dst, majorNegInt, n), nil
 		}
 	}
@@ -207,7 +208,8 @@ func appendJSONNumber(dst []byte, text string, p *plan) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid number %.40q, or one that exceeds the range of a float%d", text, bits)
 	}
-	// Some tools print a large integer with an exponent. Beyond 2^53 they have rounded it.
+	// Some tools print a large integer with an exponent, so accept a whole float for an integer type. From 2^53 on, the
+	// float may have been rounded, so it stays a float.
 	if p.isInteger() && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return AppendValue(dst, int64(f))
 	}
@@ -248,7 +250,8 @@ func appendJSONString(dst []byte, text string, p *plan) ([]byte, error) {
 
 var errJSONItems = fmt.Errorf("array or object has more than %d elements: %w", ItemsMax, ErrLimit)
 
-// array is like value for an array whose opening token has been read.
+// array appends the item for a JSON array whose opening token has been read. p is the plan of its type, or nil. base is
+// the array's encoding before the JSON was edited, or nil. Unchanged elements keep their encoding from base.
 func (r jsonReader) array(dst []byte, p *plan, base baseItem, depth int) (_ []byte, err error) {
 	if depth >= NestMax {
 		return nil, errDepth
@@ -287,8 +290,11 @@ type jsonEntry struct {
 	key, value, end int
 }
 
-// object is like value for an object whose opening token has been read. A member that base
-// also has keeps its encoded key, which may mark the field as set; see presence.go.
+// object appends the item for a JSON object whose opening token has been read. p is the plan of its type, or nil. base
+// is the object's encoding before the JSON was edited, or nil.
+//
+// A member that base also has keeps its encoded key. That key may carry a mark, which says that the field is set
+// although its value looks zero; see presence.go.
 func (r jsonReader) object(dst []byte, p *plan, base baseItem, depth int) ([]byte, error) {
 	switch {
 	case base.isLongNegative() && !r.tokens.More(): // earlier releases printed integers below -2^63 as {}
@@ -337,14 +343,14 @@ func (r jsonReader) object(dst []byte, p *plan, base baseItem, depth int) ([]byt
 		edited = edited || !bytes.Equal(dst[e.value:], old.value)
 	}
 
-	// The finished map replaces them.
+	// Replace the converted members with the finished map, which has a head and is sorted by key.
 	item, err := sortedMap(dst, entries)
 	if err != nil {
 		return nil, err
 	}
 	unchanged := members != nil && len(members) == len(entries) && !edited
 	if unchanged {
-		item = base // a type with MarshalCBOR may have its own order
+		item = base // keep the original bytes, because a type with MarshalCBOR may have its own order of keys
 	}
 	_, err = r.tokens.Token() // the closing brace
 	return append(dst[:start], item...), err

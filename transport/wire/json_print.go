@@ -155,8 +155,8 @@ func nameMembers(content []byte) map[string]jsonMember {
 		others = append(others, other{name, keyType, m})
 	}
 
-	// The other keys take their names in a fixed order. A name that is taken gets the key's type appended, and then a
-	// number.
+	// The other keys take their names in a fixed order. If a name is taken, the key's type is appended to it. If that
+	// name is taken too, a number is appended as well.
 	slices.SortStableFunc(others, func(a, b other) int {
 		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.keyType, b.keyType))
 	})

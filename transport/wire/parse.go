@@ -74,7 +74,9 @@ func (k Kind) hasLane() bool {
 	return k == KindCall || k == KindCast || k == KindOpen || k == KindMulti
 }
 
-// read reads the required elements that follow the kind, and returns their number.
+// read reads the required elements that follow the kind, starting at the position p. It returns how many elements the
+// kind requires, and the position after them. A failed read returns a negative position, which later reads pass on, so
+// the caller checks for errors only once.
 func (m *Msg) read(r reader, p int) (least, next int) {
 	switch m.Kind {
 	case KindCall:
@@ -118,7 +120,8 @@ func (m *Msg) read(r reader, p int) (least, next int) {
 	return m.readControl(r, p)
 }
 
-// readControl is like read, for the less frequent kinds. An unknown kind has no required elements.
+// readControl is like read, for the less frequent kinds. The code and the text of readFault count as two elements. An
+// unknown kind has no required elements.
 func (m *Msg) readControl(r reader, p int) (least, next int) {
 	switch m.Kind {
 	case KindError:

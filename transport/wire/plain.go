@@ -104,7 +104,7 @@ func ParsePlain(data []byte, v any) bool {
 		*v = string(s)
 		return true
 	case *int:
-		n, next := reader(data).number(0, majorUint, math.MaxInt32)
+		n, next := reader(data).number(0, majorUint, math.MaxInt32) // fits in an int on every platform
 		if next != len(data) {
 			return false
 		}
@@ -125,7 +125,7 @@ func ParsePlain(data []byte, v any) bool {
 		*v = n
 		return true
 	case *struct{}:
-		return len(data) == 1 && data[0] == majorMap
+		return len(data) == 1 && data[0] == majorMap // the empty map
 	case *bool:
 		if len(data) != 1 || data[0] != simpleFalse && data[0] != simpleTrue {
 			return false

@@ -52,20 +52,22 @@ func decodeFailure(p int) (at int, err error) {
 	}
 }
 
-// number reads the head of an item of the given major type, and returns its argument. It rejects a
-// head that has no argument, is not in shortest form, or exceeds limit.
+// number reads the head of an item of the given major type, and returns its argument: the value of an integer, or the
+// length of a string or a container. It rejects a head that has no argument, is not in shortest form, or exceeds limit.
 func (r reader) number(p int, major byte, limit uint64) (n uint64, next int) {
 	if uint(p) >= uint(len(r)) { // also true for the negative position of an earlier failure
 		return 0, malformed(p)
 	}
 
-	// An argument below 24 is in the first byte. For another major type, info is at least 32.
+	// info is the low five bits of the first byte. If the major type differs, the subtraction leaves at least 32, which
+	// no case below accepts. An info below 24 is itself the argument.
 	info := r[p] - major
 	if n = uint64(info); n < 24 && n <= limit {
 		return n, p + 1
 	}
 
-	// A larger one follows in 1, 2, 4 or 8 bytes. least is the smallest that needs that many.
+	// An info of 24 to 27 means that the argument follows in 1, 2, 4 or 8 bytes. least is the smallest argument that
+	// needs so many bytes.
 	least, left := uint64(0), len(r)-p
 	switch {
 	case info == 24 && left > 1:

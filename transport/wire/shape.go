@@ -125,7 +125,7 @@ func (s shaper) describeStruct(path string, p *plan) string {
 		f := &p.fields[i]
 		path := path + "." + keyName(f.key)
 		s.add(path, f.plan)
-		if f.omitZero || f.omitEmpty || f.allocates {
+		if f.omitZero || f.omitEmpty || f.allocates { // the fields of a nil embedded pointer are omitted too
 			s.optional[path] = true
 		}
 		if f.neverZero() {
@@ -133,7 +133,7 @@ func (s shaper) describeStruct(path string, p *plan) string {
 		}
 	}
 
-	if p.hidden != nil {
+	if p.hidden != nil { // MarshalText carries these fields in one extra entry
 		s.forms[path+".$text"] = "custom " + p.typ.String()
 	}
 	if p.unknown != nil {

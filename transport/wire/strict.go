@@ -15,6 +15,9 @@ import (
 // decoded into that type successfully.
 func checkFit(p *plan, data []byte) (rest []byte, err error) {
 	major, n, rest := splitHead(data)
+
+	// Find the type behind any pointers. Only a byte string or a container can lose data, so other items do not need
+	// it.
 	if major == majorBytes || isContainer(major) {
 		for p.typ.Kind() == reflect.Pointer {
 			p = p.elem
@@ -23,7 +26,8 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 
 	kind := p.typ.Kind()
 	switch {
-	case major == majorBytes && kind == reflect.Array && int(n) > p.typ.Len(): // the decoder has cut the string short
+	case major == majorBytes && kind == reflect.Array && int(n) > p.typ.Len():
+		// The decoder has cut the bytes to the length of the array, unless the type has its own unmarshaler.
 		if !p.handlesCBOR() && !implements[encoding.BinaryUnmarshaler](p.typ) && !allZero(rest[p.typ.Len():n]) {
 			return nil, fmt.Errorf("got %d bytes, want at most %d", n, p.typ.Len())
 		}
@@ -32,10 +36,11 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 		_, rest = splitItem(data)
 		return rest, nil
 	case p.form == formBinary, p.form == formLibrary:
-		// The item predates the type's marshaler, and was decoded by the type's kind.
+		// The type has a marshaler, but the item is a container, so it was written before the type had that marshaler.
+		// The library has decoded it by the type's kind, so check it against a plan for that kind.
 		p = &plan{typ: p.typ}
 		make(planner).planKind(p)
-		p.unknown = nil // the library has decoded it
+		p.unknown = nil // the library does not keep unknown fields
 	}
 
 	for i := 0; i < int(n) && err == nil; i++ {
@@ -44,7 +49,8 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 	return rest, err
 }
 
-// checkElementFit is checkFit for the i-th element or pair of a container of p's type.
+// checkElementFit is like checkFit, for the i-th element or map entry of a container of p's type. data begins with that
+// element.
 func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 	switch kind := p.typ.Kind(); {
 	case kind == reflect.Map:
@@ -56,7 +62,8 @@ func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 		}
 		return rest, nil
 	case kind == reflect.Array && i >= p.typ.Len():
-		// The decoder has dropped this element. It may look zero and still differ from the zero value of its type.
+		// The decoder has dropped this element, which is harmless only if it is the zero value. An item may look zero
+		// and still be another value, as a pointer to false does.
 		zero, rest := isZeroItem(data)
 		if !zero || p.elem.mayLookZero() && !bytes.HasPrefix(data, p.elem.zeroItem()) {
 			return nil, fmt.Errorf("element %d exceeds the length of %v", i, p.typ)
@@ -67,7 +74,8 @@ func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 			return nil, within(fmt.Sprintf("[%d]", i), err)
 		}
 		return rest, nil
-	// The remaining cases concern a struct, and select the field i.
+	// The remaining cases concern a struct. If the struct is encoded as a map, the key selects the field, and replaces
+	// i. In an array, i is already the index of the field.
 	case !p.toArray:
 		var key []byte
 		var known bool

@@ -49,23 +49,25 @@ func countOf(a slog.Attr) Count {
 	return n
 }
 
-// admitCount is like admit for a record that counts n losses. It adds an omitted record to a tally.
+// admitCount reports whether r, a record that counts n losses, may be written now. If not, it adds n to a tally, which
+// a timer later writes to the handler to.
 func (h *history) admitCount(to slog.Handler, r slog.Record, subject string, n Count) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, of := time.Now(), topic{r.Message, subject}
 	wait := interval
 
-	// If a tally is pending, the record joins it. Otherwise the record is written, or begins a tally that is due when
-	// the interval of its topic ends.
+	// If the topic has a pending tally, the record joins that tally. Otherwise the record may be written now, unless
+	// admitLocked refuses it. A refused record begins a tally.
 	if h.tallies[of] == nil {
 		if _, ok := h.admitLocked(now, r.Message, subject); ok {
 			return true
 		}
 		if last := h.written[r.Message][subject]; last != nil {
-			wait -= now.Sub(last.at)
+			wait -= now.Sub(last.at) // r is a repeat, so its tally is due one interval after the last written record
 		} else {
-			// The subjects beyond maxSubjects share one tally.
+			// The message already has maxSubjects subjects. All further subjects share one tally, which bounds the
+			// memory.
 			of.subject = "others"
 			r = slog.NewRecord(now, r.Level, r.Message, r.PC)
 			r.Add("reason", "others", "count", n)

@@ -81,7 +81,8 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 		return secret{}, "", err
 	}
 
-	// A derived cookie holds the key of one role. Its prefix extends that of a generated cookie, so it is tried first.
+	// A derived cookie holds the key of one role. It also begins with the prefix of a generated cookie, so it must be
+	// tried first.
 	for _, r := range []Role{Admin, Observer} {
 		if text, ok := strings.CutPrefix(cookie, roleCookiePrefix(r)); ok {
 			key, err := decodeKey(text)
@@ -93,7 +94,7 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 		}
 	}
 
-	// A generated cookie holds the key from which those of all roles are derived.
+	// A generated cookie holds a master key, from which the key of each role is derived.
 	if text, ok := strings.CutPrefix(cookie, cookiePrefix); ok {
 		key, err := decodeKey(text)
 		if err != nil {

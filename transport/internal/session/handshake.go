@@ -146,6 +146,8 @@ func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel
 		return ch, nil
 	}
 
+	// The TLS handshake yields a binding, a value that is unique to this TLS session. The Noise handshake includes the
+	// binding, and so fails if an attacker terminates TLS between the nodes.
 	below := &spool{Conn: c}
 	t := l.newTLS(ctx, below, initiator)
 	err := t.HandshakeContext(ctx)
@@ -157,6 +159,8 @@ func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel
 		return channel{}, fmt.Errorf("%w: %w", ErrTLS, err)
 	}
 
+	// From now on, TLS writes into the spool, which is flushed outside the lock of TLS. A blocked write then cannot
+	// hold up a read; see spool.go.
 	below.hold()
 	ch.greetings = spooledTLS{t, below}
 
@@ -164,7 +168,8 @@ func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel
 		ch.records = ch.greetings
 		return ch, nil
 	}
-	// TLS cannot have buffered a record, because neither end sends one before the other has answered.
+	// With keys, the records of the session bypass TLS. TLS cannot read ahead and swallow a record, because each end
+	// sends records only after it has received the other end's handshake message.
 	secrets, err := exportSecrets(&state)
 	if err != nil {
 		return channel{}, fmt.Errorf("%w: %w", ErrTLS, err)

@@ -27,7 +27,8 @@ const (
 	ReasonOther     Reason = "other"
 )
 
-// ReasonOf returns the reason of an error of [Initiate] or [Respond].
+// ReasonOf classifies an error of [Initiate] or [Respond]. An error can match several cases, so the specific causes
+// come before the general causes. For example, a TLS handshake that times out counts as a timeout.
 func ReasonOf(err error) Reason {
 	var status *StatusError
 	var op *net.OpError

@@ -26,9 +26,9 @@ type Secrets struct {
 	insecure bool // the key is the publicly known one
 }
 
-// NewSecrets returns the secrets of a node that dials with the cookie use, and accepts it and those in
-// accept. Each passphrase is stretched with Argon2id, which takes a few tenths of a second and 64 MiB
-// of temporary memory.
+// NewSecrets returns the secrets of a node that dials with the cookie use. The node accepts use and the cookies in
+// accept. Each passphrase is stretched with Argon2id, which takes a few tenths of a second and 64 MiB of temporary
+// memory.
 //
 // The error wraps [ErrCookie] if a cookie is unusable, if there are more than eight, or if a cookie is
 // combined with o.Insecure. It wraps [ErrWeakCookie] if a cookie is too short and o does not allow

@@ -118,7 +118,8 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 		return dst, s.inErr
 	}
 
-	// A data record is never empty, and a close record always is.
+	// readRecord appends to dst, so the record is empty if plain is no longer than dst. A data record must not be
+	// empty, and a close record must be empty.
 	t, plain, err := s.readRecord(dst)
 	switch {
 	case err != nil:
@@ -136,7 +137,7 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 		return dst, failed
 	}
 
-	s.pending.release()
+	s.pending.release() // nothing more will be read, so the buffer is not needed
 
 	// The peer has closed only its own direction, so the connection stays open for writing.
 	if err == io.EOF {
