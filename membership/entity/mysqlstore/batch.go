@@ -33,8 +33,8 @@ func (p presence) busy(r ref) bool { return p.has(r) && !p[r] }
 
 // apply locks the rows of the batch, drops the writes that conflict or are blocked, and writes the others.
 func (b *batch) apply() error {
-	// The states come first. Their shard then decides a two-phase commit, and a snapshot that is taken
-	// after their locks has the latest alarms and documents.
+	// Lock the states first, for two reasons. On Vitess, their shard then decides a two-phase commit. And a snapshot
+	// that is taken after their locks has the latest alarms and documents.
 	if err := b.lockStates(); err != nil {
 		return err
 	}
@@ -114,7 +114,9 @@ func (b *batch) lockStates() error {
 	return nil
 }
 
-// lockDependents locks the messages, alarms and documents that the writes change.
+// lockDependents locks the messages, alarms and documents that the writes change. It removes a write from the batch if
+// a message that the write consumes is gone, or if another transaction has locked one of its rows. The second sort is
+// postponed.
 func (b *batch) lockDependents() (err error) {
 	var queued, documents []ref
 	for _, w := range b.writes {
@@ -180,11 +182,13 @@ func (c conn) lockExisting(t table, refs []ref, mode lockMode) (presence, error)
 	return p, err
 }
 
-// writeStates writes the states, and sets the version of each write.
+// writeStates writes the states, and sets the version of each write. Now is the server's time in Unix microseconds.
 func (b *batch) writeStates(now int64) error {
 	var created, swapped, committed [][]any
 	for _, w := range b.writes {
 		w.Version = w.Old + 1
+
+		// A purge forgets the version of a deleted key, so a new row starts at the current time instead of 1.
 		if w.Old == 0 && !w.Swap {
 			w.Version = uint64(max(1, now)) // keeps versions growing across a purge
 		}
@@ -208,7 +212,7 @@ func (b *batch) writeStates(now int64) error {
 	case number(err) == duplicateEntry:
 		return errRaced
 	case sqlbase.AsLock(err) != nil:
-		sqlbase.AsLock(err).NewStates = true
+		sqlbase.AsLock(err).NewStates = true // the lock has blocked the creation of states
 		return err
 	case err != nil:
 		return err
@@ -241,7 +245,7 @@ func (b *batch) writeDocuments() error {
 			return single
 		}
 	}
-	if len(b.rejected) == 0 { // they conflict only in another order
+	if len(b.rejected) == 0 { // each passes in this order, but the caller needs a suspect to split the batch
 		b.rejected[documents[0].id] = true
 	}
 	return err

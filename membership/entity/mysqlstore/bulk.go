@@ -107,7 +107,7 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	if err := c.replaceDocuments(documents); err != nil {
 		return err
 	}
-	// Vitess allows no upsert to change the receiver.
+	// Delete and insert the queued rows, because Vitess allows no upsert to change a row's receiver.
 	replaced, err := c.locate(ids...)
 	if err != nil {
 		return err

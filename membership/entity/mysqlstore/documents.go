@@ -52,7 +52,8 @@ func (c conn) replaceDocuments(documents []document) error {
 	return c.setDocuments(documents, existing)
 }
 
-// setDocuments writes documents. The error wraps entity.ErrDocument if the table rejects one.
+// setDocuments writes documents, and deletes the rows of the empty ones. Existing is true for each row that exists and
+// is locked. The error wraps entity.ErrDocument if the table rejects a document.
 func (c conn) setDocuments(documents []document, existing presence) error {
 	var removed []ref
 	var created, replaced [][]any
@@ -64,7 +65,8 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 		case existing[d.ref]:
 			replaced = append(replaced, row)
 		case len(d.json) > 0:
-			// With a unique index of the application, an upsert would replace the document of another key.
+			// A new row gets a plain insert. With a unique index of the application, an upsert would replace the
+			// document of another key.
 			created = append(created, row)
 		}
 	}

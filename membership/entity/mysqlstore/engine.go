@@ -63,7 +63,8 @@ func serverDialect(s settings) dialect {
 	if s[isolation] == "" {
 		isolation = "tx_isolation" // MariaDB before 11.1
 	}
-	// The application may have its own values on any connection, so the session keeps them meanwhile.
+	// A transaction changes four session variables, in which the application may have its own values. So save copies
+	// them to user variables, restore copies them back, and forget clears the user variables.
 	var save, restore, forget string
 	for _, name := range []string{isolation, "wait_timeout", "innodb_lock_wait_timeout", "lock_wait_timeout"} {
 		save += fmt.Sprintf(`@clusterluck_%[1]s = @@session.%[1]s, `, name)
@@ -143,7 +144,8 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 		return nil, nil, err
 	}
 
-	// A gateway can report any version, so only its own variable identifies it.
+	// A Vitess gateway can report any version, so it is identified by transaction_mode, a variable that other servers
+	// lack.
 	ranges := []idRange{allIDs()}
 	mode, err := sqlbase.QueryOne(ctx, pool, sqlbase.ScanValue[string], `SELECT @@transaction_mode`)
 	switch {

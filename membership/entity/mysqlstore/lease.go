@@ -101,6 +101,8 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 			return false
 		}
 		q.Due, q.Attempts = time.UnixMicro(sqlbase.ChangedDue(c, now)), c.Attempts
+
+		// A size of zero makes loadBodies skip the body.
 		if !c.WithBody {
 			q.ref.size = 0
 		}

@@ -29,7 +29,7 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 		return err
 	})
 
-	// The statement changes all rows or none.
+	// The statement changes all rows or none. The last argument of Fail tells whether it certainly had no effect.
 	switch {
 	case err == nil && changed == len(writes):
 		sh.lastLone.Store(new(time.Now()))

@@ -51,6 +51,8 @@ func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 		var id, state, meta sql.RawBytes
 		var version sql.NullInt64
 		var omitted sql.NullBool
+
+		// Scanning into primary fails the query if the server is a replica, whose rows may be stale.
 		if err := rows.Scan(&id, &version, &state, &meta, &omitted, primary{}); err != nil {
 			return err
 		}

@@ -88,7 +88,7 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 			last = s.probe(ctx, file)
 		}
 
-		// The middle cases are errors that may pass, and try again.
+		// The cases without a body are errors that may pass, so the loop tries again. The default includes success.
 		switch n := number(last); {
 		case s.outsideVSchema(last):
 			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, last)

@@ -67,6 +67,7 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 		return nil, sqlbase.Unavailable(fmt.Errorf("the gateway lists no first shard of the keyspace %s", keyspace))
 	}
 
+	// Each range ends one ID before the next begins.
 	for i, next := range ranges[1:] {
 		last := new(big.Int).SetBytes([]byte(next.first))
 		last.Sub(last, big.NewInt(1))

@@ -39,7 +39,8 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 
 // purge removes those of the deleted keys that are older than age and have no alarm, and returns their number.
 func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, error) {
-	// A version that is ahead of the clock would not grow if the key were created again.
+	// The age counts from the deletion or from the version, whichever is later. A key that is created again gets the
+	// current time as its version, which must exceed the purged version.
 	ages, err := c.findMap[sql.NullInt64](statesTable, `{now} - GREATEST(deleted, version)`, deleted, skipLocked)
 	if err != nil {
 		return 0, err
@@ -51,6 +52,7 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 		}
 	}
 
+	// Keep the old keys that still have an alarm in the queue.
 	scheduled, err := c.findMap[bool](queueTable, `alarm`, alarms, noLock)
 	if err != nil {
 		return 0, err
@@ -98,7 +100,8 @@ func (s *Store) readPage[T any](ctx context.Context, w walk, load func(conn, []r
 	return page, next, nil
 }
 
-// advance returns the wanted rows of the next page, with their shard.
+// advance returns the wanted rows of the next page of w, with their shard. Next is the cursor of the following page,
+// and is empty after the last.
 func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, next string, err error) {
 	after, err := sqlbase.ParseCursor(w.cursor, w.limit)
 	if err != nil {

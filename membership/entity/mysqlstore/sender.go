@@ -9,9 +9,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// send writes a batch, and decides the fate of each write.
+// send writes a batch, and records the outcome in each write. Stalled reports that an earlier batch is overdue, or has
+// met a lock.
 func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled bool) {
-	// A lone statement may have no lock timeout. If one is waiting, further ones could occupy every connection.
+	// First try a single statement outside a transaction, which is faster. It may have no lock timeout, so it is not
+	// used behind a stalled batch, where such statements could occupy every connection.
 	if !stalled && sh.sendLone(session, writes) {
 		return
 	}
@@ -29,6 +31,8 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 
 	b := &batch{conn: sh.conn(ctx, session), writes: writes}
 	err := session.Run(ctx, func() error { return b.transact(b.apply) })
+
+	// The last argument of Fail tells whether the transaction certainly had no effect.
 	switch {
 	case err == nil:
 	case errors.As(err, new(commitError)): // the commit may have taken effect

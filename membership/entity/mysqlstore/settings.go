@@ -96,7 +96,8 @@ func (s settings) check(c Config) error {
 	return nil
 }
 
-// checkShards checks the status of a single server, or the settings in which those of a keyspace may differ.
+// checkShards makes the checks that the session's variables do not cover. On a single server it checks that the redo
+// log is on. On Vitess it checks the settings of each shard's server, which may differ.
 func (s *Store) checkShards(ctx context.Context) error {
 	if !s.engine.vitess() {
 		status, err := readSettings(ctx, s.shards.all()[0].db, `SHOW GLOBAL STATUS LIKE '`+redoLog+`'`)
@@ -113,8 +114,8 @@ func (s *Store) checkShards(ctx context.Context) error {
 		if err != nil {
 			return struct{}{}, err
 		}
-		// No server detects a deadlock that spans shards. Setting the level in the session would make
-		// every commit depend on the first shard.
+		// Stricter isolation levels take gap locks, and no server detects a deadlock that spans shards. The store
+		// cannot set the level in its session, because every commit would then depend on the first shard.
 		if len(s.shards.all()) > 1 && isolation != "READ-COMMITTED" && !s.engine.config.AllowReadOnly {
 			return struct{}{}, fmt.Errorf("transaction_isolation is %s, want READ-COMMITTED in the configuration of each shard's MySQL: "+
 				"gap locks would stall the commits that span shards", isolation)

@@ -72,7 +72,7 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 	if err := checkLogged(ctx, s.pool, t.quoted("_docs")); err != nil {
 		return err
 	}
-	// An empty list needs the same columns, index and privileges as any other.
+	// Write an empty list as a test. It needs the same columns, index and privileges as any other list.
 	_, err = s.pool.Exec(ctx, s.sql.writeDocuments, []byte{}, []byte("[]"))
 	return err
 }

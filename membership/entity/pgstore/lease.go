@@ -16,11 +16,14 @@ import (
 // so a role that cannot change the schema can use it.
 type leaseStatements struct{ upcoming, reschedule, kinds string }
 
+// newLeaseStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler].
 func newLeaseStatements(fill func(string) string) leaseStatements {
 	return leaseStatements{
-		// The join yields the time even if no row matches. The planner cannot see the limit, so it
-		// reads the index in order even if its statistics promise that few rows are due. The outer limit
-		// is none, but lowers the estimated cost, which for many kinds could start the JIT compiler.
+		// The arguments are the kinds, the earliest due, the lookahead, the keys to skip, and the limit for each kind.
+		//
+		// The join yields the time even if no row matches. A subquery hides the limit from the planner, which then
+		// reads the index in order even if its statistics promise that few rows are due. The outer LIMIT NULL removes
+		// no row. It lowers the estimated cost, which for many kinds could start the JIT compiler.
 		upcoming: fill(`SELECT ` + micros("now()") + `, current_setting('transaction_read_only')::boolean,
 				coalesce(id, ''), kind, key, coalesce(alarm, false), coalesce(size, 0), ` + micros("due") + `, coalesce(attempts, 0)
 			FROM (SELECT 1) AS one LEFT JOIN (

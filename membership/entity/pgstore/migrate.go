@@ -88,8 +88,11 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// lockMigrations returns a transaction that excludes other calls of Migrate. A session's lock would not
-// work behind a pooler. It polls, because the build of an index would wait for a waiting statement in turn.
+// lockMigrations returns a transaction whose advisory lock excludes other calls of Migrate. A lock of the session would
+// not work behind a connection pooler.
+//
+// It polls instead of blocking on the lock. A blocked statement holds a snapshot, and the lock's holder may be building
+// an index, which waits for all older snapshots. The two would deadlock.
 func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
 	for {
 		tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
@@ -100,7 +103,8 @@ func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
 		var locked bool
 		err = tx.QueryRowContext(ctx, `SELECT pg_try_advisory_xact_lock(x'636c7573746d6967'::bigint)`).Scan(&locked)
 		if locked {
-			// This also releases the snapshot of the query, for which the build would wait.
+			// The transaction stays idle during the whole migration, so the server must not end it for idleness. The
+			// statement also releases the snapshot of the query above, for which the build of the index would wait.
 			_, err = tx.ExecContext(ctx, `SET LOCAL idle_in_transaction_session_timeout = 0`)
 			if err == nil {
 				return tx, nil

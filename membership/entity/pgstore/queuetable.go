@@ -40,12 +40,16 @@ func rowColumns(lastError, body string) string {
 		CASE WHEN q.status_due IS NOT NULL THEN ` + micros("q.status_due") + ` END, q.crashes, ` + lastError + `, ` + body
 }
 
+// newTableStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler]. A
+// row's pos is the position of its key on the hash ring, or -1 while the row is scheduled. An arc is a range of
+// positions.
 func newTableStatements(fill func(string) string) tableStatements {
-	// Only the index on positions has this expression, so the planner cannot prefer that on (kind, due).
+	// Only the index on positions has this expression, so the planner cannot prefer the index on (kind, due).
 	const due = `due AT TIME ZONE 'UTC'`
 	const from = due + ` >= coalesce($2::text::timestamptz AT TIME ZONE 'UTC', '-infinity')`
 
-	// For a kind that its statistics lack, the planner would expect no rows, and might sort the whole kind.
+	// The subquery hides the kind from the planner. For a kind that its statistics lack, the planner would expect no
+	// rows, and might sort the whole kind.
 	const ofKind = `kind = (SELECT $1::bytea)`
 
 	// The planner cannot see these limits, so it reads the index in order even if it expects few rows.
@@ -78,7 +82,8 @@ func newTableStatements(fill func(string) string) tableStatements {
 				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + ` LIMIT (SELECT $6::bigint)
 			) AS found ORDER BY n` + limit),
 
-		// The limits are none, but make the planner read the two indexes in order.
+		// The first part finds the leased rows, and the second the new messages that are left to their senders. LIMIT
+		// NULL removes no row, but makes the planner read the two indexes in order.
 		held: headers(`SELECT found.* FROM (
 				SELECT date_trunc('second', now()) + n * interval '1 microsecond' AS low FROM unnest((SELECT $2::text::bigint[])) AS n
 			) AS lease, LATERAL (
@@ -90,8 +95,8 @@ func newTableStatements(fill func(string) string) tableStatements {
 				AND created BETWEEN now() - $6::bigint * interval '1 microsecond' AND now() ORDER BY created LIMIT (SELECT NULL::bigint)
 			)`),
 
-		// This locks and commits as reschedule does. A character that the database's encoding lacks must not
-		// fail the batch.
+		// Like the statement reschedule, this one skips locked rows and does not wait for the disk. The error text is
+		// escaped unless the database uses UTF8, because a character that its encoding lacks would fail the batch.
 		change: fill(`UPDATE {queue} AS q SET due = ` + newDue + `, status_due = ` + newDue + `,
 				attempts = c.attempts, pos = c.pos, status = c.status, crashes = c.crashes,
 				last_error = CASE WHEN c.error IS NULL THEN q.last_error WHEN c.error = '' THEN NULL
@@ -107,7 +112,8 @@ func newTableStatements(fill func(string) string) tableStatements {
 		complete:     fill(`SELECT ` + rowColumns("q.last_error", "q.body") + byID),
 		find:         fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + byID),
 
-		// The rows of a group age by the same rule. The last term separates those that store.Parked accepts.
+		// Rows are grouped so that one rule gives the age of all rows in a group. The last term of GROUP BY separates
+		// the rows that are due so late that they count as parked.
 		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
 				` + micros("min(created)") + `, ` + micros("min(due)") + `, count(*), ` + micros("now()") + `
 			FROM (` + oldest + `) AS q

@@ -49,7 +49,8 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	if len(batch) == 0 {
 		return
 	}
-	// The statement for delayed messages or request IDs locks their table before it can set a lock timeout.
+	// The statement for delayed messages or request IDs locks their table before it can set a lock timeout. If it could
+	// hold up other writes, run it in a transaction that sets the timeout first.
 	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
 	}

@@ -19,8 +19,8 @@ const beginStatement = `BEGIN; SET LOCAL idle_in_transaction_session_timeout = %
 // beginBounded also limits the wait for locks, including those on the tables of a statement.
 const beginBounded = beginStatement + `; SET LOCAL lock_timeout = '500ms'`
 
-// newPool returns the pool of a store, and its watch. While pinned is set, the pool runs each statement in a
-// transaction; see [splitsStatements].
+// newPool returns the pool of a store, and the lockWatch that looks for locks on the store's tables. While pinned is
+// set, the pool runs each statement in a transaction, which keeps it on one server connection; see [splitsStatements].
 func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch) {
 	w := new(lockWatch)
 	w.pool = sqlbase.NewDB(sqlbase.DBConfig{
@@ -36,11 +36,15 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch
 		Misdirected:    func(err error) bool { return readOnly(err) || unsent(err) },
 		Around: func(ctx context.Context, s *sqlbase.Session, f func() error) error {
 			switch {
+			// A table is known to be locked, so limit the wait for it. That applies only once the store's constructor
+			// has succeeded, which open reports.
 			case w.found.Load() != nil && w.open.Load():
 				return w.withLockTimeout(ctx, s, f)
 			case pinned.Load():
 				return w.run(func() error { return inTransaction(ctx, s, beginStatement, f) })
 			}
+
+			// If the statement is slow, run starts a search for locks.
 			return w.run(f)
 		},
 	})

@@ -165,7 +165,8 @@ func checkLogged(ctx context.Context, p *sqlbase.DB, quoted string) error {
 	return fmt.Errorf("table %s is unlogged or temporary, so a crash would empty it", name)
 }
 
-// extend runs the first migration, unless everything that it creates exists. A new queue gets the others too.
+// extend runs the first migration, unless everything that it creates exists. If there is no queue yet, it runs the
+// later migrations too, which are cheap on an empty queue.
 func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
 	// The query counts the two columns and the six objects of that migration.
 	const query = `SELECT

@@ -46,7 +46,8 @@ func newCommitStatements(t table, intended string) (s commitStatements) {
 	return s
 }
 
-// commitStatement returns the SQL for a batch with the given parts.
+// commitStatement returns the SQL for a batch with the given parts. It calls the database function {commit}, whose
+// column written lists the IDs of the writes that had no conflict. Intended is a condition that checks the table's tag.
 func commitStatement(t table, intended string, parts commitParts) string {
 	fill := filler(t)
 	params := 10 // nine for the function, and the tag that intended checks
@@ -109,9 +110,10 @@ func (s *statements) swapArgs(batch []*sqlbase.Write) []any {
 
 // commit is the writeFunc of a TxStore. schema.sql describes the arguments.
 func (s *statements) commit(conn *sql.Conn, batch []*sqlbase.Write, stalled bool) error {
-	// A lone write may use a plain statement instead of the function, but not behind an overdue batch:
-	// a plain statement locks its tables before it can set a lock timeout. During a REINDEX of the queue,
-	// such statements would occupy every connection, and block the writes that do not use the queue.
+	// A lone write may use a plain statement instead of the database's commit function, but not behind an overdue
+	// batch, which stalled reports. A plain statement locks its tables before it can set a lock timeout. During a
+	// REINDEX of the queue, such statements would occupy every connection, and block the writes that do not use the
+	// queue.
 	if len(batch) == 1 && !stalled {
 		if statement, args := s.lone(batch[0]); statement != "" {
 			return queryLone(conn, batch[0], statement, args)

@@ -67,7 +67,8 @@ func (s *Store) DropMessages(ctx context.Context, kind, key string) (int, error)
 	return n, wrap("drop messages", err)
 }
 
-// editRows applies e, and counts the rows that it has changed.
+// editRows finds a kind's rows with the query e.find, changes them with the statement e.change, and returns how many it
+// has changed. Both statements take arg. The pages that precede an error stay changed.
 func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any) (changed int, err error) {
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}

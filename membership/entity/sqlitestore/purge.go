@@ -25,7 +25,8 @@ func newPurgeStatements(fill func(string) string) purgeStatements {
 	}
 }
 
-// Purge implements [entity.Purger]. It searches without the write lock.
+// Purge implements [entity.Purger]. It searches one page for keys that were deleted more than age ago, and takes the
+// write lock only to remove them.
 func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duration) (purged int, next string, err error) {
 	type row struct {
 		key string

@@ -38,6 +38,8 @@ type tableStatements struct {
 	measure, find                                              string
 }
 
+// newTableStatements returns the statements. Fill expands placeholders such as {queue}; see [newStatements]. A row's
+// pos is the position of its key on the hash ring, or -1 while the row is scheduled. An arc is a range of positions.
 func newTableStatements(fill func(string) string) tableStatements {
 	const (
 		columns   = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`
@@ -65,7 +67,9 @@ func newTableStatements(fill func(string) string) tableStatements {
 			SELECT rowid FROM {queue} INDEXED BY {pos}
 			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4)`),
 
-		// The unary plus keeps SQLite from reading the whole range up to ?5 in place of each narrow one.
+		// The first part finds the leased rows, in the narrow ranges of time at which a lease can end. The unary plus
+		// keeps SQLite from reading the whole range up to ?5 instead. The second part finds the new messages that are
+		// left to their senders.
 		held: fill(`SELECT ` + header + ` FROM (SELECT value AS low FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {due}
 			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0 AND ` + ofHeldKeys + `
 			UNION ALL SELECT ` + header + ` FROM {queue} INDEXED BY {age}

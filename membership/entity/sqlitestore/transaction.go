@@ -36,6 +36,7 @@ func (s *Store) update(ctx context.Context, f func(*transaction) error) error {
 
 // begin waits for the write lock until ctx ends.
 func (s *Store) begin(ctx context.Context) (*transaction, error) {
+	// The turnstile makes the writers of this store take turns.
 	if err := s.turns.enter(ctx); err != nil {
 		return nil, err
 	}
@@ -68,10 +69,11 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 	return tx, nil
 }
 
-// lock checks the settings of conn, and begins a transaction on it. It waits for the lock until wait
-// ends, unless the pool is limited: the caller then releases conn between attempts, so that reads continue.
+// lock checks the settings of conn, and begins a transaction on it, which takes the write lock. It retries until the
+// context wait ends. If the pool has a limit on connections, it tries only once, so that the caller can release conn
+// between attempts and reads can continue.
 func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
-	ctx := context.Background()
+	ctx := context.Background() // an interrupted statement could leave the transaction in doubt
 	var level, timeout int
 	if err := conn.QueryRowContext(ctx, `PRAGMA synchronous`).Scan(&level); err != nil {
 		return err
@@ -82,7 +84,8 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	if err := conn.QueryRowContext(ctx, `PRAGMA busy_timeout`).Scan(&timeout); err != nil {
 		return err
 	}
-	// SQLite's own wait ignores contexts, and tries too seldom to notice the pauses of a turnstile.
+	// Turn SQLite's own wait off meanwhile. It ignores contexts, and tries too seldom to notice the short pauses that
+	// other writers leave between their transactions.
 	if timeout > 0 {
 		if _, err := conn.ExecContext(ctx, `PRAGMA busy_timeout = 0`); err != nil {
 			return err

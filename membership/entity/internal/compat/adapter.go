@@ -61,8 +61,8 @@ func (a leaseAdapter) Measure(ctx context.Context, kind string) (store.Backlog, 
 	return a.recount(ctx, kind, b)
 }
 
-// Change applies changes without the status columns. An exact Due, which is never in the future,
-// becomes the present.
+// Change applies changes through a store that has no status columns. A row's status is then encoded in a mark, which is
+// the microseconds of its Due. An exact Due, which is never in the future, becomes the present.
 func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	plain := make([]store.QueueChange, len(changes))
 	for i, c := range changes {
@@ -70,6 +70,8 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 	}
 	messages, err := a.leases.Reschedule(ctx, plain)
 	rows := rowsOf(messages)
+
+	// Changes that only lease rows need no further work.
 	if !slices.ContainsFunc(changes, func(c store.Change) bool { return c.Status != store.StatusRunning }) {
 		return rows, err
 	}

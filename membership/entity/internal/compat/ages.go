@@ -18,8 +18,9 @@ const (
 	maxListedBytes = 4 << 20
 )
 
-// applyMarks moves the parked rows of a kind out of its backlog b, and lowers the ages to those of late rows.
-// They stay upper bounds if the parked rows are many or large, or the queue cannot list its rows.
+// applyMarks corrects b, the backlog that the store has measured for a kind. It subtracts the parked rows, which wait
+// for an operator, and lowers the ages to those of the rows that are really late. The ages stay upper bounds if the
+// parked rows are many or large, or if the queue cannot list its rows.
 func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string, b store.Backlog) (store.Backlog, error) {
 	if b.Messages+b.LateAlarms == 0 { // an idle kind makes no further statement
 		return b, nil
@@ -84,8 +85,11 @@ func mayBePunctual(r store.Row) bool {
 	return r.Status == store.StatusParked || r.Status == store.StatusPostponed || r.Status == store.StatusRunning
 }
 
-// lowerAges reads past the oldest rows while those are not late.
+// lowerAges returns b with OldestMessage and OldestAlarm lowered to the ages of the rows that are really late. The
+// oldest rows may wait on purpose, so it lists ever more rows until it has passed them. After an error, it returns the
+// ages that it has so far, which are upper bounds.
 func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, b store.Backlog) store.Backlog {
+	// The first listing has room for all parked rows, and for a few rows behind them.
 	for limit := b.Parked + 8; ; {
 		listed, err := q.Pending(ctx, kind, limit)
 		oldest := rowsOf(listed)
@@ -93,6 +97,8 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 			return b // the store has measured these ages by its own clock
 		}
 
+		// The first call of oldestListed judges the messages, and the second the alarms. The listing is also complete
+		// for either sort if the backlog has no row of that sort.
 		complete := len(oldest) < limit
 		message, messageKnown := oldestListed(oldest, false, complete || b.Messages == 0)
 		alarm, alarmKnown := oldestListed(oldest, true, complete || b.LateAlarms == 0)
@@ -102,7 +108,8 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 			return b
 		}
 
-		// The listing has no late row yet. Repeat it with more rows, if that is at least twice as many.
+		// A row beyond the listing may have a greater age. List up to 12 times as many rows, within the limits on rows
+		// and bytes. A listing that would not even double is not worth its cost.
 		if more := min(12*len(oldest), listableRows(oldest)); more >= 2*limit {
 			limit = more
 			continue

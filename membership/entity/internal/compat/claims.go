@@ -49,7 +49,8 @@ func (c *claims) Held(context.Context, store.HeldQuery) ([]store.Row, time.Time,
 	return nil, c.config.Client.Now(), nil
 }
 
-// Find implements [queue.Finder], for a store that can only claim rows.
+// Find implements [queue.Finder], for a store that can only claim rows. It makes one claim if the host has room and
+// c.pace, the schedule of reads, says that a read is due. Progress.Next tells the caller when to call again.
 func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progress, error) {
 	if d.Enqueued {
 		c.pace.Wake()

@@ -25,7 +25,8 @@ func NewStatusCopy(from, to any) *StatusCopy {
 	return &StatusCopy{from: from, to: to, parked: make(map[string]map[string]store.LastError)}
 }
 
-// Add copies the columns of rows that the destination has received.
+// Add copies the status, the crash count and the last error of each row in page from the source to the destination. The
+// destination must already have received the rows.
 func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 	var ids []string
 	for _, m := range page {

@@ -14,9 +14,9 @@ import (
 // errOtherRow reports that the lease methods of a store do not undo what its Commit does to a row.
 var errOtherRow = errors.New("the row that Reschedule returns is not the one that Commit wrote")
 
-// ProbeLeases checks that a store's leases return a message as it was committed, and reports whether they
-// apply store.QueueChange.Mark. It repeats the check after an error that may pass. If the store stays
-// unavailable for its timeout, the error wraps ErrStore.
+// ProbeLeases checks that a store's leases return a message as it was committed. The result marks reports whether they
+// apply store.QueueChange.Mark, which sets the microseconds of a row's Due. ProbeLeases repeats the check after an
+// error that may pass. If the store stays unavailable for its timeout, the error wraps ErrStore.
 func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bool, _ error) {
 	const (
 		minTries   = 4
@@ -27,7 +27,8 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 	for try := 1; ; try++ {
 		marks, err := probeLeases(ctx, store.Limited(b), l)
 
-		// Other errors alone may mean that the store rejects the check, and then waiting only delays the start.
+		// Only ErrStore justifies trying until the deadline. Any other error may mean that the store rejects the check,
+		// and then more than minTries attempts would only delay the start.
 		unavailable = unavailable || errors.Is(err, protocol.ErrStore)
 		mayRecover := unavailable && time.Now().Before(deadline)
 		switch {

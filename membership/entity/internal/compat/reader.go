@@ -27,6 +27,9 @@ func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
 	if err != nil {
 		return store.Record{}, err
 	}
+
+	// Two signs show that Fetch is the right method: the record has metadata, or the wrapper has translated the kind or
+	// the key on its way to the inner store.
 	byHandlers := len(fetched.Meta) > 0 // Swap writes none
 	renamed := slices.ContainsFunc(reads.sources(), func(at store.Source) bool { return at.Kind != r.Kind || at.Key != key })
 	if byHandlers || renamed {
@@ -37,6 +40,8 @@ func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
 	if err != nil {
 		return store.Record{}, err
 	}
+
+	// Trust Load if it finds nothing, agrees with Fetch, or returns a valid state.
 	if len(loaded.State) == 0 || bytes.Equal(loaded.State, fetched.State) || isState(loaded.State) {
 		return loaded, nil
 	}

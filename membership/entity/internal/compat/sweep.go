@@ -10,6 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// The floor is the earliest Due that a pass normally reads; see [queue.Floor]. A header is a row without its body.
+
 const (
 	// A sweep keeps up to maxHeaders rows. A key gets maxKeyHeaders of the first half, and minKeyHeaders
 	// of the second, so that backlogs leave room for other keys.
@@ -62,7 +64,8 @@ func (a leaseAdapter) NewFinder() queue.Finder {
 	}
 }
 
-// Find implements [queue.Finder].
+// Find implements [queue.Finder]. It reads one page if a read is due, and then offers the kept rows to the host. The
+// argument polled makes a read due at once. Progress.Next tells the caller when to call again.
 func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Progress, error) {
 	if d.Enqueued {
 		s.Wake()
@@ -170,17 +173,20 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 
 	// If the page is full of due rows, the pass continues with the next page.
 	if full && len(upcoming) == 0 {
+		// The pass began below the floor only for the resumed keys. Once they all have enough rows, it jumps to the
+		// floor.
 		if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
 			p.Query.From = p.floor
 		}
-		// Only a new pass goes back to the rows that a key has left. If rows arrive faster than they run, this
-		// pass never reaches the present, and that key would starve. So end the pass here.
+		// Only a new pass goes back to the rows that keep has left in the store. If rows arrive faster than they run,
+		// this pass never reaches the present, and the keys of the left rows would starve. So end the pass here.
 		if p.repeat && len(s.headers) >= maxHeaders {
 			s.endPass(policy.Earliest(now.Add(-queue.Overlap), p.Query.From))
 		}
 		return nil
 	}
 
+	// The pass has reached the present. The first upcoming row tells when to read again.
 	s.endPass(now.Add(-queue.Overlap))
 	s.ExpectFirst(upcoming, now, share, full)
 	return nil
@@ -218,9 +224,10 @@ func (s *sweep) endPass(reached time.Time) {
 	}
 }
 
-// keep stores the header of a row, unless its key has enough. Otherwise one key with 100,000 due rows would
-// fill the sweep, and the rows of all other keys would wait behind them. Once a row of a key has been left in the
-// store, its later ones are left too, so that they do not overtake it.
+// keep stores the header of a row and reports true, unless the row's key already has enough headers. Without that
+// limit, one key with 100,000 due rows would fill the sweep, and the rows of all other keys would wait behind them.
+// Once a row of a key has been left in the store, the key's later messages are left too, so that they do not overtake
+// the row.
 func (s *sweep) keep(row store.Row) bool {
 	if _, known := s.headers[row.ID]; known {
 		s.headers[row.ID] = row
@@ -231,7 +238,7 @@ func (s *sweep) keep(row store.Row) bool {
 	if len(s.headers) >= maxHeaders/2 {
 		limit = minKeyHeaders
 	}
-	first, cut := s.left[row.Key]
+	first, cut := s.left[row.Key] // cut: an earlier row of the key was left in the store
 	switch {
 	case row.IsAlarm(): // it goes before the key's messages
 		s.byKey[row.Key] = slices.Insert(ids, 0, row.ID)

@@ -82,6 +82,9 @@ func (m *batchImport) reply(ctx context.Context, from genserver.From, b protocol
 // importAll imports the states that earlier attempts have not, and returns one of the failures.
 func (m *batchImport) importAll(states []protocol.State) error {
 	var wg sync.WaitGroup
+
+	// Next is the index of the next state to take. Done counts the imported states, except those of deleted keys. Lost
+	// counts the states that were discarded because the store already had another.
 	var next, done, lost atomic.Int64
 	errs := make([]error, min(importers, len(states)))
 

@@ -103,12 +103,14 @@ func (s *Sender) endLane(to string, lane int, queueEmpty bool) bool {
 	return true
 }
 
-// runLane sends batches of states to a host, one at a time, until its queue is empty or the lane is ended.
+// runLane is the goroutine of one lane. It sends batches of states to a host, one at a time, until the host's queue is
+// empty or the lane is no longer wanted.
 func (s *Sender) runLane(to string, lane int) {
 	var shipment keys.Shipment
 	var body []byte
 	var backoff flow.Backoff
 	for {
+		// Seal moves queued states into the shipment. It reports false if there are none.
 		if !s.table.Seal(to, lane, &shipment) {
 			if s.endLane(to, lane, true) {
 				return
@@ -121,6 +123,7 @@ func (s *Sender) runLane(to string, lane int) {
 		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
+		// Unseal applies the reply. More reports that further states are queued.
 		refused, more := s.table.Unseal(&shipment, reply)
 		if refused {
 			backoff.Wait(s.life, flow.PollMax, nil) // for the placements to converge
@@ -141,15 +144,16 @@ func (s *Sender) runLane(to string, lane int) {
 	}
 }
 
-// deliver sends a batch or a parcel until its outcome is known. After a timeout the receiver may have
-// taken it, so the only safe step is to repeat it to the same receiver. The reply is empty if no attempt
-// was delivered, or if the receiver is gone. In the second case the receiver may have taken it, which
-// inDoubt reports.
+// deliver sends body, a batch of states or a parcel of messages, until its outcome is known. After a timeout the
+// receiver may have taken the body, so the only safe step is to repeat it to the same receiver.
+//
+// The reply is empty if no attempt was delivered, if the receiver is gone, or if this host closes. InDoubt then reports
+// whether the receiver may have taken the body.
 func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bool) {
 	var none Rep
 	var backoff flow.Backoff
 	timeout := 5 * time.Second
-	delivered := false
+	delivered := false // an attempt may have reached the receiver
 	for {
 		// A receiver that is only silent may have taken an earlier attempt, so it is asked until it answers or is gone.
 		epoch, live, silent := s.table.Peer(to)

@@ -46,7 +46,8 @@ func (d *Drainer) followNeed(resumes int64) {
 	}
 }
 
-// need returns the calls that the handlers of draining hosts may make, if no other host would serve them.
+// need returns the sort of calls that this host must stand in for: the calls that the running handlers of draining
+// hosts may make. It returns NeedNothing if another host would serve them.
 func (d *Drainer) need(ctx context.Context) protocol.Need {
 	epoch, _ := d.Table.Current()
 	p := epoch.Placement
@@ -54,13 +55,15 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 		return protocol.NeedNothing
 	}
 
-	// This node's deadline does not end the handlers of another, so the host must give up on those in time.
+	// The handlers of this node always count. The handlers of other nodes count only while a Drain is waiting and has
+	// time left, because this node's deadline does not end them.
 	awaitsPeers := d.waiting.Load() > 0 && !d.Hurried()
 	need := d.Exchange.drains().Need
 	if !awaitsPeers && need == protocol.NeedNothing {
 		return need
 	}
 
+	// A peer that is draining this kind too is no successor.
 	draining := make(map[string]bool)
 	for id, drains := range d.Exchange.peerDrains(ctx, p) {
 		draining[id] = slices.Contains(drains.Kinds, d.kind)
@@ -84,7 +87,8 @@ func hasSuccessor(p *route.Placement, draining map[string]bool) bool {
 	return false
 }
 
-// setStandIn announces or withdraws the host to meet a need. After a failure, the next decision tries again.
+// setStandIn announces or withdraws the host to meet a need. It does nothing if the host has resumed since the caller
+// read resumes. After a failure, the next call from followNeed tries again.
 func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 	d.announcing.Lock()
 	defer d.announcing.Unlock()
@@ -92,7 +96,8 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 		return
 	}
 
-	// The table must apply each withdrawal, which starts the time limits of the running handlers.
+	// Current also makes the table apply the latest placement. It must apply each withdrawal, because that starts the
+	// time limits of the running handlers.
 	epoch, _ := d.Table.Current()
 
 	// After its drain the host may close at any time, so it must not attract the states of another.

@@ -35,12 +35,14 @@ func onlyStores(r round) bool {
 	return true
 }
 
-// survey asks some peers of p for their status, concurrently. It repeats the request to a host until
-// that has the placement p and its status is accepted. If ctx is done first, it also returns the
-// peers that are missing.
+// survey asks the given peers for their status, and returns the statuses by node ID. It repeats the request to a host
+// until the host has the placement p and accept approves its status. If ctx is done first, missing lists the peers that
+// are still unconfirmed.
 func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string, req protocol.StatusRequest, accept func(protocol.Status) bool) (_ round, missing []string) {
 	var mu sync.Mutex
 	statuses := make(round)
+
+	// ask makes one request, and reports whether the peer needs no further one.
 	ask := func(id string) (done bool) {
 		if s.stored && p.OutOfReach(id) { // it would never reply, and its states are in the store too
 			return true
@@ -50,6 +52,8 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 			s.peers.warn(id, err)
 			return s.hasNoHost(ctx, id, req, err)
 		}
+
+		// The peer knows of silent members that may still hold states, so this host must await their failover too.
 		if len(status.Silent) > 0 {
 			s.table.InheritFailover(status.Silent)
 		}

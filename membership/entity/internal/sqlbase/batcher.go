@@ -204,6 +204,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	case <-w.done:
 	}
 
+	// A SendFunc reports a conflict by setting neither field.
 	if w.Err == nil && w.Version == 0 {
 		return 0, Conflict(&w.Commit)
 	}
@@ -427,7 +428,7 @@ func (b *Batcher) resume(postponed []*Write) {
 	b.dispatchLocked()
 }
 
-// take removes the next batch from the queue.
+// take removes the next batch from the queue. A write that is marked alone forms a batch by itself.
 func (b *Batcher) take() []*Write {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -87,13 +87,15 @@ func (db *DB) NewBatcher(send func(s *Session, batch []*Write, stalled bool)) *B
 	return b
 }
 
-// Fail decides the fate of each write in a batch that has failed with err. NoEffect reports that the
-// batch was certainly rolled back.
+// Fail decides whether each write of a batch that has failed with err is repeated or gets an error. The argument
+// noEffect reports that the batch was certainly rolled back.
 func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 	if lock := AsLock(err); lock != nil && noEffect {
 		Block(batch, lock)
 		return
 	}
+
+	// If the connection is at fault, the idle connections probably are too. Sweep tests them.
 	unusable := db.classes.Unusable(err)
 	if unusable {
 		db.Sweep(err)

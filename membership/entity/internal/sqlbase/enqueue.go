@@ -74,6 +74,7 @@ func (e Enqueuer) EnqueueMany(ctx context.Context, messages []entity.Message) er
 
 // enqueue writes messages, and tells the hosts in this process about them.
 func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error {
+	// Through and RequireTx set the refusal if the application has passed an invalid transaction.
 	if e.refusal != nil || len(messages) == 0 {
 		return e.refusal
 	}
@@ -94,6 +95,7 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 		return nil
 	}
 	for _, m := range messages {
+		// Only a message without a delay has a position, and can run at once.
 		if EnqueuedPos(&m) != store.NoPosition {
 			store.Enqueued(e.Hosts, m.Kind, m.Key)
 		}

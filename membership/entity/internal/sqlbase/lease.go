@@ -23,7 +23,8 @@ func ClaimDelay(attempts int) time.Duration {
 
 // Claim implements the method of [entity.TxStore] with the leases of s. It writes only if a row is due.
 func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]entity.Message, error) {
-	// Rows that another transaction has locked stay at the head of the queue, and must not hide the others.
+	// Reschedule skips the rows that another transaction has locked. They stay at the head of the queue, so each round
+	// lists enough rows to get past the ones already tried.
 	tried := make(map[string]bool)
 	for {
 		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: min(limit, math.MaxInt/2) + len(tried)})

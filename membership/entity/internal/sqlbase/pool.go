@@ -193,10 +193,15 @@ func (p *Pool) callerLeft(ctx context.Context) {
 	}
 }
 
-// connect returns an idle connection, or waits for one. Its error matches [entity.ErrStore].
+// connect returns an idle connection, or waits for one. It tries again after two errors: errSilent, for a connection
+// that does not answer within limit, and errIdle, with which the opener reports that a connection has become idle. Its
+// error matches [entity.ErrStore].
 func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
-	rejected := false // a ping has failed with an error, which the caller must see if it recurs
+
+	// rejected is set once a ping has failed with an error other than a timeout. The next connection is then returned
+	// without a ping, so that the caller's own statement reports the error if it recurs.
+	rejected := false
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
 
@@ -216,7 +221,8 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 			p.callerLeft(ctx)
 			return nil, noConnection(p.WithLastFailure(fmt.Errorf("%s: %w", p.obstacle(), ctx.Err())))
 		case err == errSilent:
-			// A nested pool may just be busy, and a sweep would keep it so.
+			// Test the other idle connections. But a nested pool that has replied recently may just be busy, and a
+			// sweep would keep it busy.
 			if !p.config.Nested || !p.repliedWithin(limit) {
 				p.Sweep(nil)
 			}
@@ -343,12 +349,15 @@ func (p *Pool) Sweep(cause error) {
 	}
 	p.sweeping.Lock()
 	defer p.sweeping.Unlock()
+
+	// A recent sweep has already tested the connections.
 	if time.Since(p.swept) < sweepInterval {
 		return
 	}
 	p.sweeps.Add(1)
 
-	// No connection returns before all are taken, or it would be tested in place of another.
+	// No connection is released before all are taken. Otherwise it could be taken twice, and another would stay
+	// untested.
 	gathered := make(chan struct{})
 	defer close(gathered)
 	n := p.idle()
@@ -381,6 +390,7 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 	}
 	<-gathered
 
+	// A driver that ignores contexts cannot be tested safely under SetMaxOpenConns.
 	if !p.config.Prompt && p.config.DB.Stats().MaxOpenConnections > 0 {
 		p.config.Discard(conn) // the test of a silent connection would not end, and would use up that limit
 		return

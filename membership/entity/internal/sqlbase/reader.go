@@ -92,8 +92,9 @@ func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 		return r.readAlone(ctx, id)
 	}
 
-	// A stalled batch may have a silent connection, which another statement avoids. But the server may
-	// also be slow for all, so a read keeps waiting for its batch until it has a slot.
+	// A stalled batch may have a silent connection, which a separate statement would avoid. But the server may also be
+	// slow for all. So after a stall, the read keeps waiting for its batch, and also waits for a slot, which is the
+	// right to use a connection. Setting a channel to nil disables its case.
 	stalled := b.stalled
 	var slots chan<- struct{}
 	for {
@@ -163,7 +164,8 @@ func (b *readBatch) release() {
 	}
 }
 
-// send runs the statement of b after at most wait. The batch stays open until it has a slot.
+// send runs the statement of b after at most wait. The batch accepts further reads until it has a slot, which is the
+// right to use a connection.
 func (r *Reader) send(b *readBatch, wait time.Duration) {
 	timer := time.NewTimer(wait)
 	select {

@@ -142,9 +142,11 @@ func (db *DB) repeatable(err error) bool { return AsLock(err) != nil || db.class
 // lingerLimit is the time in which the server ends a statement that waits for a lock.
 const lingerLimit = LockWait * 3 / 2
 
-// linger returns the result of f, or an error as soon as ctx ends. F then keeps its connection and p until
-// it has run for lingerLimit. If it closed the connection, the server would keep the session, and callers
-// with short deadlines could open any number of them.
+// linger returns the result of f, or an error as soon as ctx ends. In the second case f is not canceled until it has
+// run for lingerLimit, and keeps its connection and the slots of p meanwhile.
+//
+// Canceling f at once would close the connection, but the server's session would go on waiting for its lock. Callers
+// with short deadlines could then open any number of sessions.
 func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
 	began := time.Now()
 	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -168,7 +170,7 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 		}
 	case <-ctx.Done():
 		time.AfterFunc(lingerLimit-time.Since(began), cancel)
-		p.lingering = detached.Done()
+		p.lingering = detached.Done() // makes release keep the slots until then
 	}
 	var zero T
 	return zero, noReply(ctx)
