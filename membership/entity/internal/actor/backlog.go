@@ -47,7 +47,8 @@ func (a *Activation) shouldPostpone() bool {
 	return a.slow && a.server.Stats().Waiting > 0
 }
 
-// postpone adds a delivery to the backlog, and returns the result for its genserver handler.
+// postpone adds a delivery to the backlog, and returns the result for its genserver handler. That is genserver.Later,
+// which defers the reply, unless the entity is stopping or the backlog is full.
 func (a *Activation) postpone(p postponed) error {
 	if a.backlog == nil { // the first postponed delivery
 		genserver.Handle(a.server, turnEvent, a.handleTurn)

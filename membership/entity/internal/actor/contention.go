@@ -22,10 +22,16 @@ type contention struct {
 	slow     bool   // the handler of the last call took protocol.SlowUpdate or longer
 }
 
-// prepareRun is like prepare for a.run.
+// prepareRun makes the state as current as the handler of a.run needs, and reports whether it has loaded the state.
+//
+// Separated replicas are instances that share the store but cannot reach each other, so each serves every key. A
+// delivery is the run of a message or an alarm. The epoch changes whenever another host may have written this host's
+// keys.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
+	// A message that was sent in memory mode has no row in the store, and so no lease.
 	fromMemory := a.run.Invocation.Message != "" && a.run.Invocation.Store == ""
-	// This precedes the read of the epoch, which the end of a hold changes.
+	// The message must wait while the key's previous owner still runs a handler. The end of that wait changes the
+	// epoch, so read the epoch afterward.
 	if fromMemory {
 		if err := a.admitFromMemory(); err != nil {
 			return false, err
@@ -41,8 +47,9 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	}
 
 	need := a.freshness(h)
-	// A separated replica's delivery holds its key, so the state is still current. Any other run that may write
-	// must expect that a load balancer has sent the key's last update to another replica.
+	// A delivery's lease keeps the other replicas from writing the key, so the cached state is still current. Any other
+	// run that may write needs a check of the version, because a load balancer may have sent the key's last update to
+	// another replica.
 	holdsKey := separated && a.run.Delivery
 	isUpdate := !holdsKey && !h.readOnly && !h.background
 	if isUpdate && a.pool.config.Mode.Shared() {
@@ -106,17 +113,18 @@ func (a *Activation) fenceUpdates(ctx context.Context) error {
 	return nil
 }
 
-// prepareUpdate is like prepare for a call that may write, among separated replicas. It turns the call back
-// while one of them, the holder, runs a message or an alarm of the key.
+// prepareUpdate loads the state for a call that may write, among separated replicas, and reports whether it has loaded.
+// It turns the call back while another replica, the holder, runs a message or an alarm of the key.
 func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
 	tasks, c := a.pool.config.Tasks, &a.contention
 	if c.slow {
-		// The previous call was slow, so it is likely to lose its commit. An update that built on it would
-		// fail too, and its next attempt would wait behind the key's next job.
+		// The previous call was slow, so it is likely to lose its commit to another replica. An update that built on
+		// its uncommitted state would fail too, and would then have to wait behind the key's next job.
 		need = commit.Latest
 	}
 	if c.refused {
-		// The holder replaces the state, which is therefore worth loading only after its turn.
+		// The last update was turned back. The holder is about to replace the state, so load it only once the holder
+		// has finished.
 		const newlyLoaded = false
 		if err := tasks.AdmitUpdate(ctx, a.key, newlyLoaded); err != nil {
 			return false, err

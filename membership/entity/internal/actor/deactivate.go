@@ -59,11 +59,11 @@ func (a *Activation) cancelKill() {
 	}
 }
 
-// killCause returns the reason that the present work may not delay a move any longer, or nil if it may.
-// A handler under the kind's time limit was promised that time, and would only run again. It keeps the
-// time, and keys.StuckAfter for its commit, unless an operator waits, the node must stop serving, or a
-// drain is about to run out of time, which would cost the key's state. A drain also does not wait
-// for a kind that has lost its last host.
+// killCause returns the reason that the running code may not delay the move of its key any longer, or nil if it may.
+//
+// A handler under the kind's time limit was promised that time, and would only run again after a kill. So it has a
+// grace period: its time limit, plus keys.StuckAfter for its commit. The first four cases below end the grace period
+// early. A hurried drain is among them because missing its deadline would lose the key's state.
 func (a *Activation) killCause() error {
 	a.mu.Lock()
 	w, preempted := a.work, a.preempted
@@ -72,6 +72,9 @@ func (a *Activation) killCause() error {
 	a.mu.Unlock()
 
 	epoch, _ := a.pool.config.Table.Current()
+
+	// Miss tells how long the handler has been calling a kind that has no host. A drain does not wait for such a
+	// handler.
 	miss := w.hostWait.Current(time.Now())
 	switch {
 	case preempted:
@@ -87,6 +90,8 @@ func (a *Activation) killCause() error {
 	case !w.limited:
 		return interrupted(fmt.Sprintf("it has delayed the move of its key by %v; Kind.Timeout gives a handler more time", keys.StuckAfter))
 	}
+
+	// The handler ran under the time limit, and its context has ended.
 	if cause, ok := context.Cause(w.caller).(timeoutError); ok {
 		return fmt.Errorf("%v, and was killed because its key is moving", cause)
 	}

@@ -10,9 +10,11 @@ import (
 // microseconds, and the waiting call holds a part of its connection's window.
 const wakeWait = 20 * time.Millisecond
 
-// Wake starts the entity whose server another node has called, which saves that node two round trips.
-// It is a transport.StartFunc, for a kind without Kind.Init: that has to run on behalf of its caller,
-// inside the host's interceptors, and to report its error.
+// Wake starts the entity whose server another node has called, which saves that node two round trips. It calls done
+// once the server accepts calls, or Wake has given up.
+//
+// Wake is a transport.StartFunc, and serves only kinds without Kind.Init. An Init has to run on behalf of its caller,
+// inside the host's interceptors, and must report its error.
 //
 // Wake is only a shortcut. It leaves every refusal, and every wait for user code or for another host,
 // to [Pool.HandleActivate], which the caller asks next if there is still no server.
@@ -81,7 +83,8 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 		return nil, a.ready
 	}
 
-	// At MaxActive, an entity must stop first. Wake does not wait for one that runs a handler.
+	// At MaxActive, another entity, the victim, must stop first. Wake does not wait for a victim that is running user
+	// code.
 	if p.atLimitLocked(key) {
 		if ready, _, _ := p.config.Table.Check(key); !ready {
 			return nil, nil

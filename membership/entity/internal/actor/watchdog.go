@@ -26,7 +26,8 @@ type watchdog struct {
 	warned     uint64        // the last work that was logged as slow
 }
 
-// check is the function of an activation's watchdog timer.
+// check is the function of an activation's watchdog timer. It stops an idle entity, warns of a handler that runs long
+// without a caller, and kills the entity once that time reaches its limit.
 func (p *Pool) check(a *Activation) {
 	p.mu.Lock()
 	if a.finished {

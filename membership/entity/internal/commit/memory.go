@@ -148,6 +148,7 @@ func (c *memoryCommitter) addReceiptLocked(r *Run) {
 
 // Commit implements [Committer].
 func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
+	// A receipt records the run of a message, so that a repetition is recognized.
 	receipt := needsReceipt(r)
 	if !r.Changed && len(r.Messages) == 0 && !receipt {
 		return nil

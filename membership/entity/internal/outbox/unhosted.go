@@ -55,7 +55,8 @@ func (o *InStore) inspectsQueue() bool {
 	return true
 }
 
-// measureUnhosted returns the host's part of membership.Cluster.Unhosted.
+// measureUnhosted returns the backlogs of the kinds that have rows but no host, as far as this host is responsible for
+// them. They are its part of membership.Cluster.Unhosted.
 func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
 	inspects := o.inspectsQueue()
 	var withRows []string // includes the kinds whose rows are not due yet, which no count shows
@@ -68,7 +69,7 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 
 	responsible := inspects || !o.queue.HasLeases() // without leases, only its senders know of a kind
 	for _, kind := range o.unhosted.list() {
-		cause := o.checkHost(kind)
+		cause := o.checkHost(kind) // nil if the kind has a host
 		if !responsible || kind == o.Kind || cause == nil {
 			o.unhosted.remove(kind)
 			continue

@@ -35,7 +35,7 @@ func conflictPause(n int, work time.Duration) time.Duration {
 func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict)
-	if work >= protocol.SlowUpdate { // it has had its turn
+	if work >= protocol.SlowUpdate { // a slow call has had its turn, and now lets the key's other calls go first
 		c.slow = true
 		c.yieldPlace()
 	}

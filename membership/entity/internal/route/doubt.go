@@ -41,7 +41,8 @@ func mayHaveCrashed(d *protocol.Doubt, p *Placement) bool {
 	return current != "" && !d.Survived && !sameProcess(current, d.Instance)
 }
 
-// askFate asks the members of p whether the host of an attempt in doubt has drained.
+// askFate asks the members of p whether the host of an attempt in doubt has drained. An attempt is in doubt if it may
+// have taken effect. The receipt that would tell is in that host's memory.
 //
 // Suppose that the host drains and restarts while the sender is cut off from it. The sender then sees only
 // a new instance, exactly as after a crash. But a drain has passed the receipt on, so the message is safe

@@ -45,14 +45,15 @@ type heldCall struct {
 	first   chan struct{} // closed once no call is ahead of it
 }
 
-// awaitHold pauses a call that has been refused with protocol.ErrHeld.
+// awaitHold pauses a call that has been refused with protocol.ErrHeld, because a separated instance is running a job of
+// its key. It returns when the call should try again.
 func (c *call) awaitHold(ctx context.Context) {
 	held := &c.router.held
 	if !c.slow {
 		c.place = held.refuse(c.key, c.place)
 	}
 
-	// Every refused call waits for one poll.
+	// Every refused call pauses for at least half of heldPoll.
 	timer := time.NewTimer(heldPoll/2 + random.N(heldPoll/2))
 	defer timer.Stop()
 	select {
@@ -60,8 +61,8 @@ func (c *call) awaitHold(ctx context.Context) {
 	case <-ctx.Done():
 	}
 
-	// A slow call lets the others go first. Any other call waits for its place in line, or for a short time after the
-	// last refusal.
+	// A slow call lets all others go first. Any other call waits until it is first in line, or until no call of the key
+	// has been refused for headStart.
 	if c.slow {
 		c.awaitOthers(ctx)
 		return

@@ -171,7 +171,7 @@ func (x *Dispatcher) startLocked(deliveries []*Delivery) {
 	}
 }
 
-// attempt delivers d once.
+// attempt delivers d once, and records the outcome.
 func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	began := time.Now()
 	var err error
@@ -183,10 +183,13 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	}
 	took := time.Since(began)
 
-	if d.ticket != 0 && transport.NotDelivered(err) { // no entity has used or returned the turn
+	// A ticket reserves a turn under the receiver's limits on deliveries. Return it if no entity has seen it.
+	if d.ticket != 0 && transport.NotDelivered(err) {
 		go x.Routes.Router(d.Kind).ForfeitTurn(d.Key, d.ticket)
 	}
 	d.ticket = 0
+
+	// A delivery that was refused for lack of a turn has not failed, and waits in its queue again.
 	if errors.Is(err, protocol.ErrNoTurn) && x.putBack(d) {
 		return
 	}

@@ -9,9 +9,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 )
 
-// Detach removes the messages of one parcel, which is a batch for another host. It takes a message with an
-// attempt in flight only if the drain has waited for its handler's time limit. The attempt continues, so
-// that the handler is not canceled. route.Message.Detach explains why the message still takes effect only
+// Detach removes and returns the messages of one parcel, which is a batch for another host. Waited is the time for
+// which the drain has run.
+//
+// A message with an attempt in flight is taken only once waited reaches its handler's time limit. The attempt
+// continues, so that the handler is not canceled. route.Message.Detach explains why the message still takes effect only
 // once.
 func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
 	x.mu.Lock()
@@ -30,6 +32,8 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 			ID: d.ID, Kind: d.Kind, Key: []byte(d.Key), Method: d.Method, Body: d.Body,
 			Age: time.Since(d.Created), Failures: d.Backoff.Failures, Imported: d.Imported,
 		}
+
+		// The next host must honor the delay that the handler has asked for.
 		if policy.Classify(d.Err) == policy.Postponed {
 			m.Wait = max(time.Until(d.DueAgain), 0)
 		}

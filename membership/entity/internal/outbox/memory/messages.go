@@ -168,7 +168,8 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 	running := x.askRunning(x.Life)
 	now := time.Now()
 
-	// add counts a row as a store's queue would.
+	// add counts a row. It first sets the fields that a stored row would have, so that Row.Age applies the same rule in
+	// both modes.
 	add := func(r store.Row) {
 		switch r = running.apply(r); r.Status {
 		case store.StatusWaiting: // it may have been refused many times
@@ -213,7 +214,8 @@ func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
 	return err
 }
 
-// messageFailed repeats a message after its backoff, unless that could make it take effect twice.
+// messageFailed ends a failed attempt, and repeats the message after its backoff, unless a repetition could make it
+// take effect twice.
 //
 // It also gives up a message whose handler still gets ErrFull at the longest backoff. Such messages can
 // fill even the higher limit of [Dispatcher.Send], and would then block the outbox permanently.
@@ -233,8 +235,8 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	} else {
 		x.postponeLocked(d)
 	}
-	attempt := d.Message // a copy, because the next attempt may change it once the lock is released
-	parked, row := d.Parked && !wasParked, d.Message
+	attempt := d.Message                             // a copy, because the next attempt may change it once the lock is released
+	parked, row := d.Parked && !wasParked, d.Message // parked: it has only now been left for an operator
 	row.Attempts = d.Backoff.Failures
 	x.mu.Unlock()
 

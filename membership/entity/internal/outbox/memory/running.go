@@ -38,7 +38,8 @@ func (s runningSet) apply(r store.Row) store.Row {
 	return r
 }
 
-// askRunning asks the receivers of the deliveries in flight which of them run.
+// askRunning returns the deliveries whose handlers are running. It asks the hosts of the receivers that have a delivery
+// in flight. A host that does not reply in time counts as running none.
 func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
@@ -48,7 +49,8 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 	)
 	running := make(runningSet)
 	ask := func(server inKind, keys [][]byte) {
-		// Outgoing interceptors see only the delivery.
+		// Marking the request as intercepted hides it from the outgoing interceptors, which should see only the
+		// delivery.
 		m := genserver.Message{Ref: server.name, Event: protocol.RunningEvent, Value: keys, Intercepted: true}
 		ids, _ := genserver.Do[[]string](ctx, x.router.Cluster().Kernel(), m)
 		mu.Lock()

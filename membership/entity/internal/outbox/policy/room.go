@@ -67,13 +67,14 @@ func (r Room) Refill(l Load) bool {
 	return free > 0 && free >= reserve/2
 }
 
-// free returns the free keys, and the part of all keys that is a reserve.
+// free returns the number of further keys for which the host may lease rows. Reserve is the number of keys that it
+// leases for in advance, beyond those that can run at once. A slot is the right to run one handler under MaxDeliveries.
 func (r Room) free(l Load) (keys, reserve int) {
 	if l.Bytes >= MaxPoolBytes || r.Opens > 0 {
 		return 0, 0
 	}
 
-	// With MaxDeliveries, the reserve is the rows that the slots will finish within the horizon.
+	// If MaxDeliveries is enforced, the reserve is the number of rows that the slots will finish within the horizon.
 	keys = r.MaxDeliveries - l.Keys
 	if r.Enforced {
 		if l.Run > 0 {
@@ -81,7 +82,8 @@ func (r Room) free(l Load) (keys, reserve int) {
 			reserve = int(min(float64(slots)*float64(r.Horizon())/float64(l.Run), maxReserve))
 		}
 		places := min(r.MaxDeliveries, r.Capacity) + reserve
-		// A key that commits, or waits for a call to end, needs no slot. Their number has a limit too.
+		// A key that commits, or waits for a call to end, needs no slot. The second term keeps the host from collecting
+		// any number of such keys.
 		keys = min(places-l.Running-l.Waiting, 2*places+maxStalled-l.Keys)
 	}
 
@@ -95,6 +97,7 @@ func (r Room) free(l Load) (keys, reserve int) {
 		}
 	}
 
+	// Each key needs memory for at least one row.
 	if rows := r.Capacity - l.Rows; rows < keys {
 		return rows, 0
 	}

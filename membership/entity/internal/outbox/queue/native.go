@@ -10,6 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/random"
 )
 
+// A due row is ready once it has a position, which derives from the hash of its key. Until then it is scheduled. An arc
+// is a range of positions that this host owns. The floor is the earliest Due that a read asks for; see [Floor].
+
 const (
 	// A page of scheduled rows grows between these bounds while a burst lasts.
 	minPromotion = 128
@@ -70,6 +73,8 @@ func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, er
 		r.noteFull()
 	}
 	mayRead := r.ready.Due() && d.Limit > 0
+
+	// promoteNext gives the scheduled rows the next turn after each read of ready rows.
 	switch {
 	case r.scheduled.Due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
@@ -83,6 +88,7 @@ func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, er
 		err = r.read(ctx, d)
 	}
 
+	// While the host is full and ready rows wait, only new room can prompt their next read.
 	p = Progress{Next: r.scheduled.Next(), Contended: r.contended, Upcoming: r.scheduled.Upcoming}
 	if d.Limit > 0 || !r.contended {
 		p.Next = policy.Earliest(p.Next, r.ready.Next())
@@ -130,6 +136,7 @@ func (r *round) readAgain() {
 // If the host becomes full, the cursor stays at the first row that was refused, so that key gets the next
 // free slot. After a full page, it skips the remaining rows of the last key, which wait for the next lap.
 func (r *round) read(ctx context.Context, d Demand) error {
+	// Skip the keys that cannot take another message.
 	skipped := fullPositions(d.Backlogged)
 	rest := remainingArcs(r.arcs, r.cursor, skipped)
 	if len(rest) == 0 { // nothing is left to read in this lap
@@ -139,6 +146,8 @@ func (r *round) read(ctx context.Context, d Demand) error {
 	}
 
 	arcs := rest[:min(len(rest), store.MaxArcs)]
+
+	// The first page of a lap fixes its floor.
 	if r.lap.began.IsZero() {
 		r.lap.from = r.ready.From()
 	}
@@ -155,7 +164,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
-	// Move the cursor.
+	// Offer the rows, and move the cursor. Stale holds the changes for rows that have a position but are not due.
 	offered, stale := r.offer(decode(rows), now, d)
 	switch {
 	case offered < len(rows): // the host is full
@@ -220,7 +229,8 @@ func (r *round) endLap() {
 	r.survey = survey{}
 }
 
-// promote reads a page of scheduled rows, and offers or promotes those that are due.
+// promote reads a page of scheduled rows, and offers or promotes the due ones. A promotion gives a row its position,
+// which makes it ready.
 //
 // Suppose that a million alarms are due at midnight, and a message a second later. Reading from the oldest
 // row, the host would reach the message only after promoting all the alarms. So while pages are full, it
@@ -237,13 +247,16 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 		return err
 	}
 	r.scheduled.Observe(q.From, time.Since(began))
+
+	// The floor may rise to shortly before now, except after a read from the newest end, which has not seen the oldest
+	// rows. Sort lowers it again for each due row.
 	if !q.Newest {
 		r.scheduled.Earliest = now.Add(-Overlap)
 	}
 
 	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit
-	changes, own := r.sort(due, now, full || r.burst, d)
+	changes, own := r.sort(due, now, full || r.burst, d) // own: a due row belongs to this host
 	r.scheduled.Rest(began, own || full)
 	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
 
@@ -257,7 +270,8 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if r.burst && !full { // the page has not looked ahead
 		r.scheduled.Hurry()
 	}
-	// If another host is promoting the same rows, this one leaves the burst to it.
+	// The burst continues while pages are full. But if fewer than half of the changes have applied, another host is
+	// promoting the same rows, and this host leaves the burst to it.
 	r.burst = full && 2*len(promoted) >= len(changes)
 	r.newest = r.burst && !r.newest
 	if r.burst {

@@ -78,15 +78,17 @@ func (p nativePath) Complete(ctx context.Context, headers []store.Row) ([]store.
 	return decode(rows), store.ReadError(err)
 }
 
-// Measure looks beyond the oldest rows if the store has stopped counting at those. Each count and age is then
-// a lower bound, so the greatest one applies.
+// Measure returns the backlog of a kind. The store counts only the oldest rows, up to store.MaxCount. If it has reached
+// that limit, Measure also examines other parts of the queue. Each count and age is then a lower bound, so the greatest
+// one applies.
 func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
 	b, err := p.QueueTable.Measure(ctx, kind)
 	if err != nil || max(b.Messages, b.LateAlarms)+b.Parked < store.MaxCount {
 		return b, err
 	}
 
-	// Old rows that wait on purpose may hide late ones.
+	// The counted rows may all wait on purpose, being parked or not late. They could then hide late rows, so also
+	// measure the rows that run next.
 	messagesPunctual := b.Messages == store.MaxCount && b.OldestMessage < NotableAge
 	alarmsPunctual := b.LateAlarms == store.MaxCount && b.OldestAlarm < NotableAge
 	if b.Parked > 0 || messagesPunctual || alarmsPunctual {
@@ -101,6 +103,7 @@ func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, er
 		b.OldestAlarm = max(b.OldestAlarm, next.OldestAlarm)
 	}
 
+	// The parked rows need not be among the oldest, so count them separately.
 	if b.Parked == store.MaxCount {
 		return b, nil
 	}

@@ -28,6 +28,7 @@ type Pollers struct {
 // Join returns the poller of a store, and makes c a member of it until life ends. Hosts share a poller
 // only if their stores are equal values: two wrappers of one database may treat its kinds differently.
 func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *Poller {
+	// A store that cannot be a map key gets a poller of its own.
 	key := storeValue
 	if !reflect.ValueOf(key).Comparable() {
 		key = c
@@ -136,13 +137,15 @@ func (p *Poller) run(leases store.Leases) {
 	}
 }
 
-// poll reads the first row of each watched kind.
+// poll reads the first row of each watched kind, and tells each kind when to read the queue itself.
 func (p *Poller) poll(leases store.Leases) {
 	watches := p.snapshot()
 	if len(watches) == 0 {
 		return
 	}
 
+	// The floor is the earliest Due that a poll asks for. It lets the store skip the index entries of rows that were
+	// consumed long ago.
 	began, from := time.Now(), p.floor.From()
 	var timeout time.Duration
 	for _, w := range watches {
@@ -158,10 +161,14 @@ func (p *Poller) poll(leases store.Leases) {
 		return // a kind that is affected finds the error in its own read
 	}
 	ended := time.Now()
+
+	// Tell the floor how long the read took, and raise it to shortly before now. The loop below lowers it again to each
+	// row that was found, so that the next poll still sees the row.
 	p.floor.Observe(from, ended.Sub(began))
 	p.floor.Earliest = now.Add(-Overlap)
 
-	// Each kind reads again when its first row is due. A kind without one waits for the next poll.
+	// Each kind reads again when its first row is due. A kind without a row waits for the next poll, but at most for
+	// pollPatience.
 	for _, row := range rows {
 		if w := watches[row.Kind]; w != nil {
 			delete(watches, row.Kind)

@@ -38,7 +38,8 @@ func mayBeRunning(r *store.Row, now time.Time) bool {
 	return r.Status == store.StatusRunning || !delayed && policy.HoldsKey(r, now, now)
 }
 
-// retryConditionally changes a row only if no host has leased it since it was read.
+// retryConditionally makes a row due now, but only if no host has leased it since it was read. It reports whether the
+// row exists.
 func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*q.config.Timeout) // for two reads and a write
 	defer cancel()
@@ -52,7 +53,8 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 
 		row := store.Decode(rows[0])
 
-		// An operator's clock may differ from the store's by more than the age of a new message.
+		// This read serves only to get the store's time. An operator's clock may differ from that by more than the age
+		// of a new message.
 		_, now, err := q.Held(ctx, store.HeldQuery{Keys: []string{row.Key}})
 		if err != nil {
 			return false, store.ReadError(err)
@@ -62,7 +64,8 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 		case mayBeRunning(&row, now):
 			return true, nil
 		case row.Attempts == 0 && row.Created.After(now):
-			// No host takes a row before its time, and the store decides whether a retry advances that.
+			// The row is not due yet, so no host can have leased it. The store decides whether a retry makes it due
+			// earlier.
 			return q.config.Client.Retry(ctx, id)
 		}
 

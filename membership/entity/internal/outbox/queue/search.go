@@ -106,7 +106,7 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		return Progress{Next: s.retryAt}, err
 	}
 	if restored {
-		q.Suspend() // the finder's times are those of the fast clock
+		q.Suspend() // discards the finder, whose times come from the clock before it was set back
 	}
 
 	// Rows that the host has returned come before any that the finder reads.
@@ -139,6 +139,9 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		return Progress{Next: s.retryAt}, err
 	}
 	s.upcoming = p.Upcoming
+
+	// The queue has become idle, so hand it to the shared poller. The kind still reads by itself if no poll reports in
+	// time.
 	if p.Idle && p.Next.After(time.Now()) {
 		s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: p.Next.Add(pollPatience - policy.PollInterval)}
 		s.poller.watch(s.watch)

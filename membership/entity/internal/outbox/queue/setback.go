@@ -9,14 +9,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// restoreAlarms gives a page of the host's alarms their own times again, if the store's clock has been set back. It
-// reports whether it has read one. After an error, the next call reads the same page.
+// restoreAlarms corrects one page of the host's alarms after the store's clock has been set back. It reports whether it
+// has attempted a read. After an error, the next call reads the same page.
 //
-// A clock that is an hour ahead offers the alarms of the next hour, and the hosts delay them by that clock. Once it
-// is corrected, they would be up to an hour late. Each delay is at most policy.MaxEarlyDelay, so their rows lie
-// close to the last time that the fast clock has shown.
+// A store whose clock is an hour ahead offers the alarms of the next hour too early, and the hosts postpone them by
+// that clock. Once the clock is corrected, those alarms would be up to an hour late. Each postponement is at most
+// policy.MaxEarlyDelay, so their rows lie close to the last time that the fast clock has shown.
 func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ error) {
 	s := &q.search
+
+	// Unless a correction is in progress, begin one if the clock has been set back since the last call.
 	if s.delayed == nil {
 		step := q.config.Client.TakeSetback()
 		if step == (store.Setback{}) {
@@ -36,11 +38,13 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 
 	ctx, cancel := context.WithTimeout(life, q.config.Timeout)
 	defer cancel()
-	pages := *s.delayed
+	pages := *s.delayed // a copy, so that an error leaves the position unchanged
 	rows, now, full, err := pages.Page(ctx, q.leases)
 	if err != nil {
 		return true, err
 	}
+
+	// Keep only this host's waiting alarms that are due in the future.
 	rows = slices.DeleteFunc(rows, func(r store.Row) bool {
 		return !r.IsAlarm() || r.Status != store.StatusWaiting || !r.Due.After(now) || !share.Has(r.Key)
 	})

@@ -48,13 +48,16 @@ func (s *survey) due() bool {
 	return s.pages >= surveyPages && time.Since(s.since) >= surveyInterval
 }
 
-// readSurvey offers the rows of the survey's next read.
+// readSurvey makes the next read of the survey, and offers its rows. The survey's field rest holds the arcs, or ranges
+// of positions, that it has yet to read.
 func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	s := &r.survey
 	if len(s.rest) == 0 { // a new survey begins
 		s.rest = r.arcs
 		s.from = r.ready.From()
 	}
+
+	// Leave out the keys that cannot take another message, and split the remaining arcs for one statement.
 	s.rest = divideArcs(remainingArcs(s.rest, 0, fullPositions(d.Backlogged)), store.MaxArcs)
 	if len(s.rest) == 0 {
 		s.pause()

@@ -102,11 +102,13 @@ func (q *Queue) activeRows(ctx context.Context, path Path, kind string) (rows []
 		return len(window) == query.Limit, err
 	}
 
+	// The first read starts at the oldest overdue row. If it is not full, it has covered both ranges.
 	full, err := read(store.ScheduledQuery{Within: policy.MaxBackoff})
 	if err != nil {
 		return nil, err
 	}
 	if full {
+		// These are the newest overdue rows, and the first and the last of the rows that are due within a backoff.
 		otherEnds := []store.ScheduledQuery{
 			{Newest: true},
 			{From: now, Within: policy.MaxBackoff},

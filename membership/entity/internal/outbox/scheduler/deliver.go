@@ -14,6 +14,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
+// A task is a stored message or alarm that this host holds, and a lane holds the tasks of one key. A task that has been
+// released has no lane. The gate grants turns under MaxDeliveries and MaxRate, and a ticket reserves a turn.
+
 // Begin reports whether the handler of a message or an alarm may start. If so, the entity calls
 // [Scheduler.End] after it.
 //
@@ -98,17 +101,23 @@ type turnSource interface {
 func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 	flow.GrowStack()
 	inv := protocol.Invocation{Retries: failures}
-	calling := running // another host does not report the start of the handler
+
+	// calling is the task's stage during the call. A local entity reports the start of its handler through Begin.
+	// Another host does not, so the task counts as running at once.
+	calling := running
 	var turns turnSource = s.router
 	if t.local {
 		turns = s.config.Gate
 		inv.Task, calling = t.serial, sent
 	}
-	// Without a rate, the first call has no ticket. If it is refused, it has loaded the state outside a turn.
+	// Without MaxRate, the first call needs no ticket. If it is refused, it has at least loaded the state without
+	// occupying a turn.
 	for needsTurn := s.config.Limits.MaxRate > 0; ; needsTurn = true {
 		if needsTurn && s.advance(t, awaitingTurn) {
-			inv.Ticket = turns.AwaitTurn(ctx, t.Key, false)
+			inv.Ticket = turns.AwaitTurn(ctx, t.Key, false) // false: not urgent
 		}
+
+		// advance reports false if the task has been released.
 		if !s.advance(t, calling) {
 			turns.ForfeitTurn(t.Key, inv.Ticket)
 			return
@@ -201,14 +210,15 @@ func (s *Scheduler) deleteRow(ctx context.Context, id string) error {
 	return err
 }
 
-// finish ends a delivery that has taken the given time, and returns its row unless that is consumed.
+// finish ends a delivery that has taken the given time, and returns its row to the queue unless the row is consumed. If
+// early is positive, the task is an alarm that was not due yet, by that much.
 //
 // The report of a failure calls the user's logger, so it runs without the lock. A drop or a move can
 // release the task meanwhile, and that returns the row. finish therefore checks the task again afterward,
 // or it would remove it twice.
 func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
-	released := t.lane == nil
+	released := t.lane == nil // a lane holds the tasks of one key
 	m := t.Message
 	failures := t.failures
 	m.Attempts = failures + 1
@@ -241,8 +251,8 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		s.returnLocked(s.endingLocked(t, early, err))
 	}
 	if errors.Is(err, protocol.ErrConflict) {
-		// After a move, the entity does not recognize the messages that it has consumed, and each fails a
-		// commit. Only a lease proves that a row still exists.
+		// After a move, the entity does not recognize the messages that it has consumed, and each of them would fail a
+		// commit. So release the key's tasks that have no lease, because only a lease proves that a row still exists.
 		for _, next := range l.queue {
 			if next.lane != nil && !next.leased() {
 				s.releaseLocked(next)

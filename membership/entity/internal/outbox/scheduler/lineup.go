@@ -77,7 +77,7 @@ func (s *Scheduler) takeLineupLocked(b *batch) bool {
 		switch {
 		case l.started:
 			limit = math.MaxInt
-		case len(l.group) == 1: // it runs alone, so a crash is its own
+		case len(l.group) == 1: // it runs alone, so restore its count: another crash proves it guilty
 			row.Crashes++
 		}
 		verdict := s.startSuspectLocked(b, row, limit)

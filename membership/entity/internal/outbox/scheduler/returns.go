@@ -138,7 +138,8 @@ func (s *Scheduler) nextReturns() (batch map[string]*ending, changes []store.Cha
 	return batch, changes
 }
 
-// returned records the result of a statement, and tells the hosts that take the rows next.
+// returned records the result of a statement that has returned a batch of rows to the queue, and tells the hosts that
+// take the rows next. Applied has the IDs of the changed rows. Turns has the rows that the queue must offer first.
 //
 // A lease that is never returned expires, and counts as a crash. So a change stays queued after an error,
 // for up to returnTimeout. A change that the store has skipped is sent once more, because a locked row
@@ -167,7 +168,7 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 			if due := e.origin.Due; !due.IsZero() {
 				s.hints.Restored = policy.Earliest(due, s.hints.Restored)
 			}
-		default:
+		default: // it is due now, at another host
 			s.courier.wake(p, e.Key)
 		}
 		if s.returns[id] == e {

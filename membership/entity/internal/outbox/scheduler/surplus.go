@@ -10,12 +10,13 @@ import (
 
 // This file returns a reserve that has turned out too large, as when long jobs follow short ones.
 
-// releaseSurplusLocked returns the rows that the host has leased in advance, and cannot start soon.
+// releaseSurplusLocked returns to the queue the rows that the host has leased in advance, and cannot start soon. Heads
+// has the first task of each lane, which holds the tasks of one key.
 //
-// Suppose that handlers have taken a millisecond, so the host has leased rows for hundreds of keys, and
-// that these take minutes each. The waiting rows would appear as running to an operator, and a crash would
-// make them all suspects. Once one has waited for leasedWait, the host returns those that it took last. The
-// queue offers them again before any other row, so they keep their order.
+// Suppose that handlers have taken a millisecond, so the host has leased rows for hundreds of keys, and that these rows
+// take minutes each. The waiting rows would appear as running to an operator, and a crash would count against them all.
+// So once a row has waited for leasedWait, the host returns the rows that it took last. The queue offers them again
+// before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	// line has the first row of each key that is leased, and waits for a turn.
 	var line []*task
@@ -26,7 +27,8 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 			longest = max(longest, now.Sub(t.added))
 		}
 	}
-	// The first in line stays. A key that is often busy with calls gets a slot only by waiting for it.
+	// Count is the number of keys to give up. FreeKeys is negative by the number of keys beyond the host's room. The
+	// first key in line stays, because a key that is often busy with calls gets a slot only by waiting for it.
 	count := min(-s.room().FreeKeys(s.load), len(line)-1)
 	if s.separated(s.router.Placement()) { // each of the rows holds its key against calls
 		count = len(line)

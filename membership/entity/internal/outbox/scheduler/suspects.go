@@ -93,14 +93,14 @@ func (s *suspects) forget() {
 	s.order = nil
 }
 
-// considerSuspectLocked postpones or parks a due row that has been in a crash. If only the reply to
-// its lease was lost, it puts the row back in the queue instead.
+// considerSuspectLocked postpones or parks a suspect, which is a due row that has been in a crash. If the row only
+// looks like one because the reply to its lease was lost, it is put back in the queue instead.
 //
 // An expired lease is the only evidence of a crash, but leases also expire during an outage of the store.
 // Their holders are alive then, and renew them when the store recovers. So for outageGrace after one of its
 // own statements has failed, the host ignores expired leases.
 func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
-	now, expired := time.Now(), header.Status == store.StatusRunning
+	now, expired := time.Now(), header.Status == store.StatusRunning // a running row is due only if its lease has expired
 	if graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace); expired && now.Before(graceEnds) {
 		return queue.Ignored
 	}
@@ -117,7 +117,7 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	case expired: // it may only have run at the same time as the culprit, so its attempt is refunded
 		c.Crashes++
 		c.Attempts--
-	case s.config.Turnstile.acquitting():
+	case s.config.Turnstile.acquitting(): // the culprit is known, so the earlier crashes were not this row's
 		c.Crashes = 1
 	}
 	if expired || len(s.suspects.waiting) == 0 {
@@ -146,11 +146,11 @@ func (s *Scheduler) noteCulprits(rows []store.Row) {
 	}
 }
 
-// takeSuspects leases the suspects that may run now. It forgets one whose lease fails: either another
-// writer has changed the row, or the queue offers it again.
+// takeSuspects leases the suspects that may run now. It forgets a suspect whose lease fails: either another writer has
+// changed the row, or the queue offers it again.
 func (s *Scheduler) takeSuspects() {
 	var b batch
-	defer s.commit(&b)
+	defer s.commit(&b) // sends the leases after the lock is released
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := &s.suspects
@@ -158,7 +158,8 @@ func (s *Scheduler) takeSuspects() {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
 
-	// A suspect with few crashes resumes like any row. The others are paced, and wait while a lineup runs.
+	// A suspect with few crashes resumes like any row. The others are paced, which means that only a few run at once.
+	// They wait while a lineup runs, which is a binary search for the row that causes the crashes.
 	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {

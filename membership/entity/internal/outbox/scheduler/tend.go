@@ -60,7 +60,8 @@ type renewal struct {
 	lease lease
 }
 
-// inspect corrects the estimates that have turned out wrong, and lists the tasks that need a new lease.
+// inspect corrects the estimates that have turned out wrong, and lists the tasks that need a new lease. A lane holds
+// the tasks of one key, and its head is the task that runs or is the next to run.
 func (s *Scheduler) inspect() (renewals []renewal) {
 	now, term := time.Now(), s.term()
 	s.mu.Lock()
@@ -96,8 +97,8 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 		return unused
 	})
 
-	// A lease is renewed after half of its term. A message from a notice has none, and gets one if it has not finished
-	// soon.
+	// A lease is renewed after half of its term. A new message that its sender has passed on directly has no lease, and
+	// gets one if it has not finished soon.
 	for _, t := range s.tasks {
 		due := t.lease.expires.Sub(now) <= term/2
 		if t.lease.expires.IsZero() {
@@ -170,8 +171,9 @@ func (s *Scheduler) renew(renewals []renewal) {
 	}
 }
 
-// renewed records the result of a batch. A row that is missing from it is locked, or has been consumed,
-// dropped or taken by another host. Its task ends unless the handler has started.
+// renewed records the result of a statement that has renewed a batch of leases. Rows has the renewed rows. A row that
+// is missing from it is locked, or has been consumed, dropped or taken by another host. Its task ends unless the
+// handler has started.
 //
 // A message from a notice gets its first lease here. If its task was released during the statement, there
 // was no lease to return at that time, so the row is returned now. A row is also missing if considerLocked
