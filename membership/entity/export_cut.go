@@ -31,7 +31,8 @@ type cut struct {
 	states map[string]map[string]bool // the exported keys of each kind in memory
 }
 
-// exportCut exports the kinds with handlers in some stores, and some kinds in memory.
+// exportCut exports the kinds with handlers in some stores, and some kinds in memory, as one consistent [cut]. Stores
+// lists the kinds of each store. The hold suspends the delivery to all of the kinds meanwhile.
 func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []string) error {
 	c := &cut{exporter: x, stores: stores, inMemory: inMemory, hold: newExportHold(x.admin, x.wait())}
 	c.states = make(map[string]map[string]bool)
@@ -123,8 +124,9 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return c.emit(row)
 	}
 
-	// The states are emitted in batches. Before each, the journal is read, so that a key which has sent a message since
-	// the cut is exported as it was before.
+	// The states are emitted in batches. Before each batch, read the journal, in which the hosts record a key's state
+	// from before its first send. A key that has sent a message since the cut began is exported with that earlier
+	// state.
 	var batch []admin.ExportedRow
 	var size int
 	flush := func() error {
@@ -154,7 +156,7 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return flushErr
 	}
 
-	// A key that has deleted its state with a send is no longer in the table.
+	// A key that has sent a message and deleted its state is missing from the scan, so take it from the journal.
 	for key, before := range c.journal.before {
 		if key.kind == kind && !seen[key.key] {
 			if err := emit(before.Row); err != nil {

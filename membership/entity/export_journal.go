@@ -59,8 +59,8 @@ func beginJournal(ctx context.Context, h *exportHold) (*exportJournal, error) {
 	return j, j.update(ctx)
 }
 
-// update reads the new entries of all journals. It fails if that of a host in memory mode is missing, because the
-// messages of that host are then missing too.
+// update reads the new entries of all journals. It fails if the journal of a host in memory mode is missing, because
+// that host's messages are then missing too. Any other missing journal is recorded in j.lapse.
 func (j *exportJournal) update(ctx context.Context) error {
 	pages := make([][]admin.JournalPage, len(j.sources))
 	errs := make([]error, len(j.sources))
@@ -81,7 +81,7 @@ func (j *exportJournal) update(ctx context.Context) error {
 			if !s.stored {
 				return fmt.Errorf("%w: %w", ErrIncomplete, j.lapse)
 			}
-			continue // for good: rows have been exported without its entries
+			continue // never read it again, because rows are now exported without its entries
 		}
 		complete = append(complete, s)
 		for _, page := range pages[i] {

@@ -14,8 +14,9 @@ import (
 // of a busy kind never end.
 const maxExportHops = 8
 
-// awaitMessages waits until the kinds in memory have delivered their pending messages, and those that follow from them.
-// The export of an idle service then has only states. The export has each message that remains after the wait.
+// awaitMessages waits until the kinds in memory have delivered their pending messages, and the messages that those send
+// in turn. The export of an idle service then has only states. Reaching a limit on the wait is no error, because the
+// export includes each message that remains.
 func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	deadline := time.Now().Add(x.wait())
 	var awaited map[string]bool // the messages of the current hop, by ID
@@ -47,10 +48,11 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	}
 }
 
-// listMessages returns the IDs of the messages that the kinds are about to deliver, and reports whether those are all.
+// listMessages returns the IDs of the messages that the kinds are about to deliver. IsComplete is false if a listing
+// may have been cut short.
 func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[string]bool, isComplete bool, _ error) {
 	ids, isComplete = make(map[string]bool), true
-	closed := make(map[string]bool) // by the receiver's kind
+	closed := make(map[string]bool) // whether a receiving kind is paused or has no host
 	for _, kind := range kinds {
 		rows, err := x.admin.Pending(ctx, kind, MaxAdminRows)
 		if err != nil {

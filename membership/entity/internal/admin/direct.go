@@ -31,7 +31,7 @@ type Direct struct {
 	HasReplicas func(ctx context.Context) (bool, error)
 }
 
-// Do is like [Client.Do].
+// Do is like [Client.Do], but answers the request from the store, without a host.
 func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err error) {
 	if err := q.validate(event); err != nil {
 		return r, err

@@ -45,10 +45,11 @@ func mayBeTaken(r *store.Row) bool {
 
 // endBatches follows the deletion of an alarm's row, and returns once no host can write that row again.
 //
-// An alarm that continues in batches is nearly always running, and the commit of each batch writes its row,
-// which undoes the drop. So endBatches makes that commit fail, and deletes the row again if the commit came
-// first. An instance may also hold a batch that has yet to start, and can start it until the recall ends. The
-// check is therefore repeated after the recall.
+// An alarm that continues in batches is nearly always running, and the commit of each batch writes its row, which
+// undoes the drop. So fence makes that commit fail, and dropAgain deletes the row if the commit came first.
+//
+// An instance may also hold a batch that has yet to start. A recall makes the instances return such rows, but they can
+// start one until the recall ends. So endBatches returns only after a round that follows a recall and finds no row.
 func (d Direct) endBatches(ctx context.Context, kind string, alarm *store.Row) error {
 	var backoff flow.Backoff
 	recalled := false

@@ -80,13 +80,15 @@ type erasure struct {
 
 // attempt erases the key once, without a host. It fails with a conflict if a host commits meanwhile.
 func (e *erasure) attempt(ctx context.Context) error {
+	// Open the key as a host would, with stubs for the parts that only a host has.
 	mode := &commit.InStore{
 		Life: ctx, Kind: e.kind, Client: e.States, Requests: e.Requests, KeepRequests: keepAllRequests, Alarms: noSchedule{},
 		Writers:   noWriters{},
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}
 	c := mode.Open(e.key, "", "", new(repair))
-	// The state is loaded before the messages go, so a commit that sends the key another one causes a conflict.
+	// Load the state before deleting the messages. A later commit that sends the key another message then causes a
+	// conflict. The last argument forces a read.
 	old, _, err := c.Load(ctx, commit.Latest, true)
 	if err != nil && !errors.Is(err, protocol.ErrBadState) { // unreadable metadata is replaced
 		return err

@@ -41,8 +41,11 @@ type listings struct {
 	delayed func(ctx context.Context, limit int) ([]store.Message, error) // may be nil
 }
 
-// find returns a pending row, or nil, and the time before which no host takes a parked, postponed or delayed row.
-// That time is zero for any other row, and for one that it cannot list: the drop then only needs its confirmations.
+// find looks for the row with an ID in the listings, and returns it if it is pending. IdleUntil is the time before
+// which no host takes the row, if it is parked, postponed or delayed.
+//
+// IdleUntil is zero for any other row, and for a row that find cannot list. That is safe, because the drop then asks
+// all hosts to confirm it. For the same reason, find ignores errors.
 func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil time.Time) {
 	if deadline, ok := ctx.Deadline(); ok { // a slow listing must leave time for the deletion
 		var cancel context.CancelFunc

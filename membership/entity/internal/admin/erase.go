@@ -25,18 +25,19 @@ func (h *Host) handleErase(ctx context.Context, q Request) (r Reply, err error) 
 	return r, h.Outbox.ForgetErrors(ctx, key)
 }
 
-// erase erases a key at its owner. A handler that still runs on another host cannot commit afterward, because
-// the version has changed, or its message is gone.
+// erase erases a key at its owner, and counts its messages and its state. A handler that still runs on another host
+// cannot commit afterward, because the version has changed, or its message is gone.
 func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	alarms, err := h.Program.CheckState(key, nil) // a pinned key has alarms without a state
 	if err != nil {
 		return 0, err
 	}
 
-	h.preemptElsewhere(key)
+	h.preemptElsewhere(key) // cuts short a handler at the key's previous owner
 	hadData := false
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
-		// The messages go first, or after a failure they could create the key again.
+		// Delete the messages first. If only the state were deleted before a failure, they could create the key again.
+		// The last argument includes the messages in the store.
 		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
 		if err != nil {
 			return err
@@ -64,6 +65,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	if err == nil {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}
+
+	// Instances that this request cannot reach may still hold the key's rows or its state.
 	if err == nil && hadData {
 		err = h.recall(ctx)
 	}

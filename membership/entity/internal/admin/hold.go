@@ -70,8 +70,9 @@ func (h *Host) BreakHold(kind, id string) {
 // gateway returns a client of the gateway on the host's own node.
 func (h *Host) gateway() Client { return Client{h.Routes.Router(h.Kind).Cluster().Kernel(), h.Self} }
 
-// handleQuiet waits until the host delivers nothing. It fails unless delivery is paused, or held for the export that q
-// names.
+// handleQuiet waits until the host has no delivery in progress. It fails unless delivery is suspended: by the hold of
+// the export q.Name, or by an operator's pause if the name is empty. The reply lists the hosts that have appeared
+// during the hold.
 func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 	if h.Pause == nil {
 		return Reply{}, nil

@@ -57,7 +57,8 @@ func (h *Host) handleJournal(ctx context.Context, q Request) (Reply, error) {
 	return Reply{Hosts: []pause.Host{{Node: h.Self, Instance: h.Instance}}}, nil
 }
 
-// exportJournal returns the page of a journal that begins at the position q.Limit.
+// exportJournal returns a page of the journal q.Name, in which the host records its sends during an export. The page
+// begins at the position q.Limit.
 func (h *Host) exportJournal(_ context.Context, q Request) (Reply, error) {
 	j := h.Journals.Get(q.Name)
 	if j == nil {

@@ -74,7 +74,8 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	if err := g.checkOwners(p, q.Kind); err != nil {
 		return Schema{}, false, err
 	}
-	// A live instance may run another release. A dead one must not interrupt a long rewrite.
+	// An instance that is alive but unreachable may run another release, which no request can check. A dead instance is
+	// ignored, because it must not interrupt a long rewrite.
 	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
 		return Schema{}, false, err
 	}
@@ -90,7 +91,7 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 		if again, err := classify(id, r, err, false); err != nil {
 			return Schema{}, again, err
 		}
-		// The earlier program could write the old form behind the rewrite.
+		// A host with the earlier schema could write a key in the old form after the rewrite has passed it.
 		if source != "" && r.Schema != shared {
 			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", source, id, ErrSchema)
 		}

@@ -143,8 +143,10 @@ const MaxBareResult = 2
 
 func holdsData(result []byte) bool { return len(result) > MaxBareResult }
 
-// Trim drops old sessions and requests, and then enforces maxReceiptBytes: first it drops the oldest results,
-// and then the oldest sessions. Refusing calls instead would let one caller block the key.
+// Trim drops old sessions and requests, and then enforces maxReceiptBytes: first it drops the oldest results, and then
+// the oldest sessions. Refusing calls instead would let one caller block the key.
+//
+// Dropping a session raises m.expired, so that a repetition of its calls is refused instead of running again.
 func (m *Meta) Trim(now time.Time) {
 	m.rows.trim(now)
 	m.ExpireRequests(now)

@@ -84,13 +84,16 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 			value = o.Salt(i, alarm.At)
 		case alarm.At != 0 && alarm.At <= passed:
 			value = c.salt()
-			next.Fired = passed // the alarm may go on to the times that a forgotten key has used
+			// The alarm may next move to a later time that has also passed, and that the key has used before it was
+			// deleted and forgotten. Raising Fired gives that occurrence a salt too.
+			next.Fired = passed
 		}
 		if value != 0 {
 			next.Salts = append(next.Salts, Salt{Index: i, At: alarm.At, Value: value})
 		}
 	}
-	// An overdue alarm that is canceled may have had attempts, unless it has waited behind the one that ran.
+	// A canceled or moved alarm that was overdue may have had attempts, which have used its ID. So its time counts as
+	// fired, unless it has only waited behind the alarm that ran.
 	for i, alarm := range before {
 		attempted := alarm.At <= now && (c.Ran == NoAlarm || alarm.NotBefore != 0)
 		if attempted && !continues(i) {

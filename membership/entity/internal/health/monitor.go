@@ -174,14 +174,15 @@ func (m *Monitor) steady() bool {
 // early if an audit is due.
 func (m *Monitor) awaitSuspicion() bool {
 	outcomes := m.store.Client.Outcomes
-	outcomes.TakeSuccesses()
+	outcomes.TakeSuccesses() // resets the record of successes
 	var audit <-chan time.Time
 	if wait := time.Until(m.nextAudit); wait < idleInterval {
 		audit = time.After(wait)
 	}
 	select {
 	case <-outcomes.Suspicions():
-		// The store may have replaced a connection. A failure that keeps recurring says nothing new.
+		// An operation has failed. The store may then have reconnected to another database, so audit it soon. That is
+		// skipped if the previous failure was recent, because a recurring failure says nothing new.
 		if time.Since(m.suspected) > auditInterval/2 {
 			m.hastenAudit()
 		}
@@ -246,7 +247,8 @@ func (m *Monitor) checkAvailability() {
 	}
 	outcomes.SetDown(err != nil)
 
-	// A refusal is reported, but moves no key: the probes of other hosts would not show that they fare better.
+	// A refusal is a lasting failure of some writes, although probes succeed. It is reported, but moves no key, because
+	// the probes of other hosts would not show that they fare better.
 	refusal := outcomes.Refusal()
 	m.update(cmp.Or(err, refusal), began)
 	m.publish() // the arbiter may wait for other hosts
@@ -256,6 +258,8 @@ func (m *Monitor) checkAvailability() {
 	if inUse && !time.Now().Before(m.nextAudit) {
 		m.audit() // before the arbiter can announce the host again
 	}
+
+	// The arbiter decides whether the host withdraws, which leaves its keys to other hosts.
 	m.arbiter.review(verdict{failed: err != nil, faulty: m.fault() != nil, outvoted: m.split.standing == outvoted})
 }
 
@@ -265,6 +269,8 @@ func (m *Monitor) checkAvailability() {
 // keeps crashing. So the status changes only after the probes have contradicted it for probeInterval.
 func (m *Monitor) update(err error, began time.Time) {
 	wasFailing := m.outage != nil
+
+	// The probe confirms the present status.
 	if wasFailing == (err != nil) {
 		m.outage = err
 		m.contradicted = time.Time{}
@@ -277,6 +283,8 @@ func (m *Monitor) update(err error, began time.Time) {
 	if time.Since(m.contradicted) < probeInterval {
 		return
 	}
+
+	// The contradiction has lasted long enough, so the status changes.
 	if wasFailing {
 		m.host.Log.Info("entity store has recovered", "after", m.contradicted.Sub(m.outageBegan).Round(time.Second))
 		m.failuresSeen, _ = m.store.Client.Outcomes.Failures()

@@ -64,7 +64,8 @@ func (p *Profile) Keys() map[string]Usage {
 		all[key] = u
 	}
 
-	// The keys that are no longer active, of which the sketches keep the busiest.
+	// Usage is kept for two windows of time, old and young. First add the keys that are no longer active, of which the
+	// sketches keep the busiest. No call waits for those keys.
 	window := currentWindow()
 	p.mu.Lock()
 	p.retired.advance(window)
@@ -75,6 +76,7 @@ func (p *Profile) Keys() map[string]Usage {
 	active := slices.Collect(maps.Keys(p.active))
 	p.mu.Unlock()
 
+	// Then add the active keys. Only the young window tells how many calls are waiting now.
 	for _, m := range active {
 		recent := m.recentUsage(window)
 		recent.old.Waiting = 0

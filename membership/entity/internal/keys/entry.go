@@ -147,11 +147,12 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 		return false, nil
 	case !t.ownsLocked(key) || !t.epoch.Routable():
 		return false, protocol.ErrRetry
-	case t.seized[key]:
+	case t.seized[key]: // an operator has reserved the key
 		return false, nil
 	}
 
-	// The host has the key, so it need not pass the barrier.
+	// The host has the key's state, so it need not wait for other hosts. A tombstone has no state, and only keeps the
+	// receipts of a deleted key.
 	if e := t.lookupLocked(key); e != nil && !e.tombstone() {
 		e.used = t.now()
 		_, merging := t.holders[e].(*merge)
@@ -231,15 +232,18 @@ func (t *Table) deactivateLocked(e *entry) {
 	}
 }
 
-// placeLocked decides the next condition of an entry that is not active, queued or in flight.
+// placeLocked decides what happens to an entry that is not active, queued or in flight. The entry is removed, merged
+// with other states of its key, queued for its owner, or left dormant.
 func (t *Table) placeLocked(e *entry) {
 	duplicates := t.absorbDuplicatesLocked(e)
+
+	// An entry without a state is removed, unless it must stay as a tombstone, which keeps the key's receipts.
 	if e.state == "" && !t.buryLocked(e) {
 		return
 	}
 
-	// An evicted host may have the only copy. Its states stay dormant, because no key has an owner
-	// until it has rejoined.
+	// A node that has left its cluster, or was removed from it, abandons its states. An evicted node does not, because
+	// it may rejoin with the only copy. Its states stay dormant, because no key has an owner until then.
 	abandoned := t.epoch.Out && !t.epoch.Evicted
 	switch owner := t.epoch.Owner(e.key); {
 	case e.tombstone() && (abandoned || t.life.Err() != nil):

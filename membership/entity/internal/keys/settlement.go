@@ -80,7 +80,8 @@ func (t *Table) awaitsKeysLocked() bool {
 	return !t.barrier.settled() && t.mode.statesInMemory() && t.epoch.Ring.Has(t.config.Self)
 }
 
-// Status returns the host's reply to the node from, which settles or drains.
+// Status returns the host's reply to the node from. That node is either draining, or settling, which means making sure
+// that no other host still holds its keys.
 func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status {
 	t.awaitMembership()
 	t.mu.Lock()
@@ -100,7 +101,8 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 		Drained:    time.Now().Before(t.drained[req.About]),
 	}
 	if t.failover.waiting() {
-		// Answer on behalf of the silent member, for which the caller may not be waiting.
+		// A member that is down may still hold states. Answer on its behalf, because the caller may not be waiting for
+		// it.
 		s.Holds, s.Sending = true, true
 		s.Silent = t.failover.remaining()
 		return s

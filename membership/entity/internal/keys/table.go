@@ -138,8 +138,8 @@ func New(life context.Context, config Config, p *route.Placement) *Table {
 	return t
 }
 
-// Apply adopts a new placement, and reassigns the keys whose owner has changed. Only one goroutine
-// may call it. That may skip placements, because the table has then never reported or used them.
+// Apply adopts a new placement, and reassigns the keys whose owner has changed. Only one goroutine may call it. The
+// caller may skip placements, because the table has then never reported or used them.
 func (t *Table) Apply(p *route.Placement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -162,10 +162,13 @@ func (t *Table) Apply(p *route.Placement) {
 	if p.ID == old.ID && sameStanding && !joinedOlderRing { // the epoch continues
 		return
 	}
+
+	// A young ring has merged with an older one. Where both have a key, the older ring's state must win.
 	if joinedOlderRing && time.Since(old.Founded) < newcomerAge {
 		t.makeProvisionalLocked()
 	}
 
+	// Begin a new epoch, which cancels the work that depends on the old placement.
 	t.endEpoch()
 	t.epoch.Context, t.endEpoch = context.WithCancel(t.life)
 	t.barrier.follow(old, p)

@@ -55,7 +55,7 @@ func (c *Client) ReadVersion(ctx context.Context, key string) (uint64, error) {
 // read calls fetch with the client's time limit, and records the outcome. Its error wraps ErrStore.
 func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
 	var zero T
-	if err := c.Fence.Err(); err != nil {
+	if err := c.Fence.Err(); err != nil { // the store is known to be the wrong one
 		return zero, NoEffect(err)
 	}
 	timeout := c.timeout
@@ -73,7 +73,7 @@ func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend
 		return r, nil
 	}
 
-	// Only a failure within the client's own limit counts against the store.
+	// Only a failure within the client's own limit counts against the store. A cancellation does not.
 	switch {
 	case ctx.Err() == context.Canceled:
 	case ctx.Err() != nil && timeout < c.timeout: // the caller's deadline may be too short for any store
@@ -100,7 +100,9 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
-	w.Alarm = c.Clock.storedAlarm(w.Alarm)
+	w.Alarm = c.Clock.storedAlarm(w.Alarm) // allows for a store whose clock is behind
+
+	// The fence checks before and after the write that the client still uses the right database.
 	checked := c.Fence.beginWrite()
 	c.Outcomes.sent()
 	version, err = c.backend.Commit(ctx, w)

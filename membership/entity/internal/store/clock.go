@@ -64,6 +64,7 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 		return err
 	}
 
+	// Set the alarm. The result is the version that its deletion expects.
 	alarm := Commit{Key: key, Old: r.Version, State: []byte{1}, SetAlarm: true, Alarm: clockOrigin}
 	alarm.Old, err = b.Commit(ctx, alarm)
 	if err != nil {
