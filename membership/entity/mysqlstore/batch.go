@@ -114,9 +114,9 @@ func (b *batch) lockStates() error {
 	return nil
 }
 
-// lockDependents locks the messages, alarms and documents that the writes change. It removes a write from the batch if
-// a message that the write consumes is gone, or if another transaction has locked one of its rows. The second sort is
-// postponed.
+// lockDependents locks the messages, alarms and documents that the writes change. It removes a write from the batch, as
+// a conflict, if a message that the write consumes is gone. It postpones a write if another transaction has locked one
+// of its rows.
 func (b *batch) lockDependents() (err error) {
 	var queued, documents []ref
 	for _, w := range b.writes {

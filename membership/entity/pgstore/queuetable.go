@@ -41,8 +41,8 @@ func rowColumns(lastError, body string) string {
 }
 
 // newTableStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler]. A
-// row's pos is the position of its key on the hash ring, or -1 while the row is scheduled. An arc is a range of
-// positions.
+// ready row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc is
+// a range of positions.
 func newTableStatements(fill func(string) string) tableStatements {
 	// Only the index on positions has this expression, so the planner cannot prefer the index on (kind, due).
 	const due = `due AT TIME ZONE 'UTC'`

@@ -38,8 +38,9 @@ type tableStatements struct {
 	measure, find                                              string
 }
 
-// newTableStatements returns the statements. Fill expands placeholders such as {queue}; see [newStatements]. A row's
-// pos is the position of its key on the hash ring, or -1 while the row is scheduled. An arc is a range of positions.
+// newTableStatements returns the statements. Fill expands placeholders such as {queue}; see [newStatements]. A ready
+// row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc is a
+// range of positions.
 func newTableStatements(fill func(string) string) tableStatements {
 	const (
 		columns   = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`

@@ -83,8 +83,8 @@ func (m *batchImport) reply(ctx context.Context, from genserver.From, b protocol
 func (m *batchImport) importAll(states []protocol.State) error {
 	var wg sync.WaitGroup
 
-	// Next is the index of the next state to take. Done counts the imported states, except those of deleted keys. Lost
-	// counts the states that were discarded because the store already had another.
+	// The counter next is the index of the next state to take. The counter done counts the imported states, except
+	// those of deleted keys, and lost counts the states that were discarded because the store already had another.
 	var next, done, lost atomic.Int64
 	errs := make([]error, min(importers, len(states)))
 

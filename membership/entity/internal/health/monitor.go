@@ -247,8 +247,8 @@ func (m *Monitor) checkAvailability() {
 	}
 	outcomes.SetDown(err != nil)
 
-	// A refusal is a lasting failure of some writes, although probes succeed. It is reported, but moves no key, because
-	// the probes of other hosts would not show that they fare better.
+	// A refusal is the error of operations that keep failing although the probes succeed, as on a nearly full disk. It
+	// is reported, but moves no key, because the probes of other hosts would not show that they fare better.
 	refusal := outcomes.Refusal()
 	m.update(cmp.Or(err, refusal), began)
 	m.publish() // the arbiter may wait for other hosts

@@ -102,7 +102,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 
 	w.Alarm = c.Clock.storedAlarm(w.Alarm) // allows for a store whose clock is behind
 
-	// The fence checks before and after the write that the client still uses the right database.
+	// The fence may check, concurrently with the write, that the client still uses the right database.
 	checked := c.Fence.beginWrite()
 	c.Outcomes.sent()
 	version, err = c.backend.Commit(ctx, w)

@@ -53,8 +53,8 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 
 		row := store.Decode(rows[0])
 
-		// This read serves only to get the store's time. An operator's clock may differ from that by more than the age
-		// of a new message.
+		// This read serves only to get the store's time. An operator's clock may differ from the store's by more than
+		// the age of a new message.
 		_, now, err := q.Held(ctx, store.HeldQuery{Keys: []string{row.Key}})
 		if err != nil {
 			return false, store.ReadError(err)
