@@ -8,6 +8,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
+// This file has the rules for a node that meets a later epoch. A collection deletes old tombstones, and begins a new
+// epoch. An invitation is a Meet or a Welcome: in.Self is the sender's entry for itself, and in.Peer is its entry for
+// this node. A ring adopts the epoch of an unrelated ring in order to merge with it; see [Adoption].
+
 // CatchUp decides how a node enters the epoch of an invitation.
 func (f *Facts) CatchUp(in Invitation) (v Verdict) {
 	defer f.Observer.Note("CatchUp", &v)
@@ -41,7 +45,7 @@ func (f *Facts) catchUpUnrelated(in Invitation) Verdict {
 	return rule("unrelated", Adopt)
 }
 
-// catchUpRelated is CatchUp for a later epoch of this ring.
+// catchUpRelated is CatchUp for an invitation from a later epoch of this node's own ring.
 func (f *Facts) catchUpRelated(in Invitation) Verdict {
 	switch {
 	case f.fences(in):
@@ -54,14 +58,15 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		// The sender is one collection ahead, and its epoch lists the tombstones that it has deleted.
 		return rule("child", Advance)
 	case f.follows(in.Epoch):
-		// Two members have collected at once, and the greater ID wins.
+		// Two members have collected at once, so the two epochs have the same parent. The greater epoch ID wins.
 		return rule("sibling", Switch)
 	case f.overtaken(in):
-		// Dropping the tables cannot be undone, and the sender repeats an invitation that is current.
+		// The invitation is outdated: its sender has since changed to this node's ring. Dropping the tables could not
+		// be undone, and the sender would repeat an invitation that was current.
 		return rule("overtaken", Ignore)
 	case f.merelyMerged(in):
-		// From here on, the tables may hold operations whose tombstones are gone. This node, however,
-		// has not missed those collections: its ring has merged with nodes that have.
+		// In this case and the following ones, the tables may hold operations whose tombstones have been deleted.
+		// This node has not missed those collections itself, but its ring has merged with nodes that have.
 		return rule("merged-with-outdated", Salvage)
 	case in.Peer.Present(f.Policy) && !f.readmits(in.Peer):
 		// The node is still a member, but its tables may be outdated.

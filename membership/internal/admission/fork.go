@@ -16,6 +16,9 @@ import (
 // A node contests the eviction of a live peer as it does its own. The other side has no claim
 // against a node that joined during the partition, or that it has inserted again. Such a node
 // would otherwise merge both tables, and pass on the evictions as a trusted member.
+//
+// In an invitation, which is a Meet or a Welcome, in.Self is the sender's entry for itself, and in.Peer is its entry
+// for this node. A collection deletes old tombstones, and begins a new epoch.
 
 // A Census counts the members on a node's side of a partition.
 type Census struct {
@@ -91,23 +94,29 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 	return 2*int(side.Live) > census.Voters && census.Settles
 }
 
-// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. It
-// ignores an invitation that lacks the entry of a common ring ID, if the decision depends on that entry.
+// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. The verdict is Contest if it
+// does, and Accept if not. It is Ignore if the decision needs the entry of a common ring ID, and the invitation lacks
+// that entry.
 func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
 	case f.incomplete(in):
-		// Without the adoption, a merge looks like missed collections. The sender repeats the invitation.
+		// The missing entry may record that the sender adopted its epoch in a merge. Without that record, the merge
+		// looks like collections that this node has missed. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	}
 
-	// Relate the sender's epoch to this node's.
+	// Relate the sender's epoch to this node's. An adopted epoch does not count as later, because reaching it has
+	// deleted none of this ring's entries.
 	same := in.Epoch.Number() == f.Ring.Epoch
 	later := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
 	next := later && f.follows(in.Epoch) // accepting would merge the deleted tombstones
 	gap := later && !next                // accepting would drop the tables
+
+	// deleted is the tombstone of this node that the sender's last collection has deleted, if any. unaffected holds the
+	// ring IDs whose operations the sender's collections cannot have outdated.
 	own, deleted, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
 
 	switch {
@@ -121,14 +130,15 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		// The sender has put this node out, and has already deleted the tombstone.
 		return rule("collected", f.Claim(in.From, deleted).Action)
 	case gap && !f.Leaving && f.diverged(in):
-		// The larger side must be known first.
+		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
+		// side is known.
 		return rule("diverged", Contest)
 	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):
 		// Nodes that lag do not become a side by merging with another ring.
 		return rule("merged-with-outdated", Accept)
 	case gap && in.Peer.Hash() != own.Hash():
-		// A member that merely lags is listed by the entry that it has. This one is forgotten, has
-		// changed sides, or the other side has inserted it again.
+		// If this node merely lagged, the sender would have the same entry for it. So the sender has forgotten it or
+		// inserted it again, or this node has changed sides.
 		return rule("other-entry", f.Claim(in.From, nil).Action)
 	}
 	return rule("harmless", Accept)
@@ -243,41 +253,47 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 	return !e.Present(f.Policy) && placement.Fenced(e, f.own())
 }
 
-// Fork decides whether a node gives up its ring for that of the sender of a Fork. repeated reports
-// whether the fork has been known on this link for long enough to trust the sender's count.
+// Fork decides whether a node gives up its ring for the ring of the sender of a Fork message. repeated reports whether
+// the fork has been known on this link for long enough to trust the sender's count of its side.
 func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 	defer f.Observer.Note("Fork", &v)
 	if f.Leaving || !f.Ring.SharesID(m.Ring) || m.Peer != EntryFor(f.ID, m.Peer) {
 		return rule("no-common-ring", Ignore)
 	}
 	if m.Reply && f.Peer(from).Crossed {
-		// If the fork persists, one of the two contests it again.
+		// This node has entered the sender's ring since it found the fork, so the reply is outdated. If the fork
+		// persists, one of the two contests it again.
 		return rule("crossed", Ignore)
 	}
 
-	// A node compares its upper bound with the other's lower bound, so the larger side stays unless a count is outdated.
-	// A tie goes to the later epoch, and then to the side with the lowest ID. order is positive if the sender's side wins.
+	// order is positive if the sender's side wins. The side with more live members wins. A tie goes to the later epoch,
+	// and then to the side with the lowest node ID. The node compares an upper bound of its own side with a lower bound
+	// of the sender's, so the larger side never moves unless a count is outdated.
 	own := f.Census(from, nil).Most
 	order := cmp.Or(cmp.Compare(m.Side.Live, own.Live), cmp.Compare(m.Ring.Epoch, f.Ring.Epoch), cmp.Compare(own.First, m.Side.First))
 	switch {
 	case order <= 0 && !m.Reply:
+		// This side wins. Answer with a Fork, so that the sender can move.
 		return rule("larger-side", Contest)
 	case order <= 0:
 		return rule("answered", Stay)
 	// The sender's side wins. The remaining cases decide whether this node may move there without an operator.
 	case m.Meeting || f.Peer(from).Requested:
+		// One of the two nodes has an explicit meeting with the other.
 		return rule("explicit", ChangeSides)
 	case m.Listed && !repeated:
 		// The sender may count members that are about to turn out to be on this side.
 		return rule("count-unsettled", Stay)
 	case m.Listed:
+		// The sender's ring still lists this node, so joining it undoes no removal.
 		return rule("listed", ChangeSides)
 	case Removal(m.Peer, f.Policy) == message.Removed && f.putsOut(m.Peer):
+		// An operator on the winning side has removed this node.
 		return rule("removed", Merge)
 	case f.Readmit:
 		return rule("readmit", ChangeSides)
 	case f.present(from):
-		// This side has begun to move.
+		// The sender is a member of this node's ring too, so this side has begun to move.
 		return rule("following", ChangeSides)
 	}
 	return rule("separate", Stay)

@@ -77,8 +77,10 @@ func (p Past) Restored() Past {
 	return p
 }
 
-// With returns the past with one more exit.
+// With returns p with one more exit. own is the node's last entry in the ring that it comes out of, and may be nil.
+// ringIDs are the entries of that ring's IDs, and epoch is that ring's epoch.
 func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint64) Past {
+	// Add the ring's IDs to the IDs of all former rings.
 	all := slices.Clone(p.RingIDs)
 	for _, e := range ringIDs {
 		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
@@ -107,6 +109,7 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		epoch = p.Epoch
 	}
 
+	// Own is derived from the exits, so it is computed again.
 	next := Past{RingIDs: all, Epoch: epoch, Exits: exits, ring: p.ring.With(all)}
 	for _, x := range exits {
 		next.Own = placement.Merge(next.Own, x.Own)

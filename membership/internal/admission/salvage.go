@@ -10,6 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
+// This file decides which operations a node keeps when it has missed collections of tombstones, and must drop its
+// tables. Any other operation may be outdated: a deleted tombstone may have superseded it. An author, or actor, is the
+// writer of an operation, and a dot names one operation by its author and a counter.
+
 // Unaffected returns those of the node's ring IDs whose operations the collections before an
 // invitation's epoch cannot have outdated: the sender's ring has never had the ID, or has gained it
 // by an adoption. A node has some if its ring has merged with an outdated copy of the sender's.
@@ -72,8 +76,12 @@ func (f *Facts) horizon(in Invitation, unaffected Homes) uint64 {
 	return horizon
 }
 
-// separate returns the operations of the kept authors in an entry, provided that nothing which they have
-// superseded can return. Otherwise it returns nil.
+// separate returns what a node keeps of the entry e when it drops its tables. kept selects the authors whose operations
+// are to survive.
+//
+// The usual result is the part of e that the kept authors have written. It is all of e if the invitation shows that the
+// other operations are still current. It is nil if there is no such part, or if keeping only the part could revive an
+// operation that the part has superseded.
 func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placement.Entry) *placement.Entry {
 	part := e.Only(kept)
 	if part == nil || part == e {
@@ -87,24 +95,30 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		}
 	}
 
+	// theirs is the sender's entry for the same node. known reports whether the invitation shows that entry, or its
+	// absence.
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
 			return e // the sender still has an operation of this history, so it has never collected the ID
 		}
 	}
+
+	// A separable part records which operations it has superseded, so none of them can return.
 	if e.Separable(kept) {
 		return part
 	}
-	// An earlier release has not recorded which operations the part has superseded.
+
+	// An earlier release has written the part, without that record. current holds the authors that still have an
+	// operation in e.
 	current := make(map[string]bool)
 	for dot := range e.Ops() {
 		current[dot.Actor] = true
 	}
 	for actor := range e.Context().Actors() {
 		if !known && !current[actor] && !kept(actor) {
-			// The part may have superseded this author's operation, which the sender may still have. The
-			// node of the entry, to which the sender shows its version, can tell.
+			// The part may have superseded this author's operation, which the sender may still have. Drop the entry,
+			// and leave the decision to the node that the entry describes, to which the sender shows its version.
 			return nil
 		}
 	}

@@ -47,8 +47,9 @@ func (m *mirror[V]) request() (page []message.Branch) {
 	return page
 }
 
-// receive applies the items of a message, which completes the listed buckets. A message that
-// lists no bucket of either table is a leading part.
+// receive applies the items of a message, which completes the buckets in listed. A bucket is a group of items with one
+// hash, and a large one is split over several messages. If leading is set, the message is such an early part, and its
+// items are only kept for later.
 func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 	m.loose = append(m.loose, items...)
 	if leading {
@@ -69,6 +70,8 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 		}
 		delete(m.want, at)
 
+		// Replace the bucket in a copy of the table, and compare the result with the hash that the member has
+		// announced.
 		next := m.next.Clone()
 		next.SetBucket(at, byBucket[at])
 		exact := next.Branch(int(at / merkle.Fanout))[at%merkle.Fanout] == announced

@@ -95,10 +95,12 @@ func appendAny(dst []byte, m message.Message) ([]byte, error) {
 	return wire.AppendValue(append(dst, kind), v)
 }
 
-// kindOf returns the kind byte of a message, and the value that encodes it. The kind is 0 for an unknown type.
+// kindOf returns the kind byte of a message, and the value to encode as its CBOR body. The kind is 0 for an unknown
+// type.
 func kindOf(m message.Message) (kind byte, v any) {
 	switch m := m.(type) {
 	case *message.Probe:
+		// A probe has a kind for each type of body, and a flat wire form. Every other message is encoded as it is.
 		switch p := m.Body.(type) {
 		case *liveness.Ping:
 			return kindPing, &ping{p.Seq, p.Round, p.For, p.Recs, m.Digest, m.Time}
@@ -156,8 +158,9 @@ func ParseMessage(data []byte) (message.Message, error) {
 		}
 	}
 
-	// The library accepts null entries and records, and ones without an ID. whole rejects both
-	// in a list, and named rejects the latter in an optional field. Each keeps an earlier error.
+	// The CBOR library accepts entries and records that are null, or have no ID. Three checks follow each parse: whole
+	// rejects both faults in a list, named rejects a missing ID in an optional field, and validEpoch checks an epoch.
+	// Each passes an earlier error on, so the calls can be nested.
 	switch kind, body := data[0], data[1:]; kind {
 	case kindPing:
 		p, err := parse[ping](body)

@@ -41,7 +41,7 @@ func appendProbe(dst []byte, m *message.Probe) ([]byte, bool) {
 	sums := [...]uint64{m.Digest.Placement, m.Digest.Liveness, m.Digest.Broadcasts}
 	fields[keyDigest] = uint64(count(sums[:])) // the length of the digest's own map
 
-	// The keys ascend, as in the library's encoding.
+	// Write a CBOR map, whose first byte includes its number of entries. The keys ascend, as in the library's encoding.
 	dst = append(dst, kind, cborMap|byte(count(fields[:])))
 	for key, v := range fields {
 		if v == 0 {
@@ -111,6 +111,7 @@ func appendUint(dst []byte, v uint64) []byte {
 // parseProbe decodes the output of [appendProbe]. It reports false for any other input, which
 // the caller then passes to the CBOR library.
 func parseProbe(data []byte) (*message.Probe, bool) {
+	// Read the map. Any key or value that appendProbe would not write clears r.ok.
 	r := probeReader{rest: data[1:], ok: true}
 	var fields [keyRound + 1]uint64 // by key
 	var digest message.Digest
@@ -140,8 +141,8 @@ func parseProbe(data []byte) (*message.Probe, bool) {
 		m.Body = &liveness.Ack{Seq: seq, Round: round, Reach: fields[keyReach] != 0}
 	}
 
-	// The loop accepts duplicate keys, and numbers that are not in shortest form. Such input
-	// differs from the message's own encoding.
+	// The loop accepts duplicate keys, and numbers that are not in shortest form. Encoding the message again, and
+	// comparing the bytes, rejects such input.
 	var buf [64]byte
 	canonical, _ := appendProbe(buf[:0], m)
 	return m, bytes.Equal(canonical, data)

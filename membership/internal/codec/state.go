@@ -57,6 +57,9 @@ func MarshalState(s effect.State) ([]byte, error) {
 func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
+
+	// Each check passes an earlier error on. whole rejects a list with a null element, or with an element that has no
+	// ID.
 	err = validEpoch(err, saved.Epoch)
 	err = whole(err, saved.Recs)
 	err = whole(err, saved.Entries)
@@ -75,6 +78,8 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 	s.Past.Own, s.Past.RingIDs, s.Past.Epoch = saved.PastOwn, saved.PastRingIDs, saved.PastEpoch
 	s.Past.Exits = saved.PastExits
 	s.Past.Arrival = saved.Arrival
+
+	// A state of an earlier release has only this flag, and no Arrival.
 	if saved.JoinedAsSeed {
 		s.Past.Arrival = admission.AsSeed
 	}

@@ -12,6 +12,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/replica"
 )
 
+// This file handles a node's exit from its ring. A node is out once its own entry is a tombstone. A meeting is the
+// exchange by which a node enters a ring: an explicit one may undo a removal, and an automatic one may not. A fork is a
+// partition whose two sides have evicted each other. A node of the smaller side changes sides by evicting itself, and
+// meeting a member of the larger side.
+
 // handleOutRumor handles a node's report that it is out of this ring.
 func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out *effect.Output) {
 	if !n.replica.Ring.SharesID(m.Ring) || admission.EntryFor(from, m.Self) == nil {
@@ -30,16 +35,18 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 	n.mesh.WelcomeIfListed(from, out)
 }
 
-// handleNotMember merges a member's claim that this node is out. If the node is still a member
-// by the merged entry, it replies with that entry, because the sender has missed an operation.
+// handleNotMember merges a member's claim that this node is out. The node may still be a member after the merge, by an
+// operation that the sender has missed. It then replies with its merged entry.
 func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember, out *effect.Output) {
-	// Clear the link's agreement last, because it shows which side of a fork the sender is on.
+	// The sender no longer trusts this node, so the link loses its agreement. That must happen last, because the rules
+	// below read the agreement to tell which side of a fork the sender is on.
 	defer n.mesh.Disagree(from)
 	f := n.facts(now)
 	switch f.NotMember(from, m).Action {
 	case admission.Ignore:
 		return
 	case admission.Refuse:
+		// The claim lacks an operator's signature.
 		n.replica.Refuse(m.Entry, out)
 		return
 	}
@@ -55,7 +62,8 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 		n.confirmLeave(now, from, l.ticket, out) // the rejection shows that the sender knows of the leave
 		return
 	}
-	// If the claim was not merged, the sender would reject the reply with the same claim, without end.
+	// Reply only if the node's entry includes the claim. Otherwise the sender would reject the reply with the same
+	// claim, without end.
 	if own := n.replica.Own(); own.Present(n.replica.Policy()) && !placement.Fenced(m.Entry, own) {
 		n.mesh.Send(from, &message.Rumor{Ring: n.replica.Ring, Self: own}, out)
 	}
@@ -108,12 +116,14 @@ func (n *Node) mustReset() bool {
 	return !n.replica.Writing() || !n.replica.Known(n.replica.ID).Present(n.replica.Policy())
 }
 
-// applyRemoval makes the node standalone if it must reset. A node that may return then starts a
-// meeting.
+// applyRemoval makes the node standalone once its own entry has become a tombstone; see [Node.mustReset]. A node that
+// may return then starts a meeting.
 func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	if !n.mustReset() {
 		return
 	}
+
+	// The verdict says whether the node rejoins by itself, or stays out.
 	verdict := n.facts(now).Out(n.changing)
 	own := n.replica.Own()
 	_, op := own.Winner(n.replica.Policy())
@@ -123,35 +133,39 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	}
 	out.Emit(event)
 
-	// A node that may return rejoins through the member that has told it of the removal.
+	// A node that may return rejoins through the member that has told it of the removal. host is that member, or empty.
 	host := ""
 	if verdict.Action == admission.Rejoin && n.mesh.Peer(n.notifier).Up() {
 		host = n.notifier // other linked nodes may have been evicted together with this one
 	}
 
-	// An automatic meeting must not undo the removal. Nor may a return undo an operator's.
+	// An automatic meeting must not undo the removal. A meeting that the node has started to undo an eviction must not
+	// undo an operator's removal.
 	for _, m := range n.meetings.All() {
 		if m.Auto || m.Returning && op.Reason == placement.Removed {
 			n.meetings.End(now, m, effect.ErrRemoved, out)
 		}
 	}
-	// An operator's meeting goes on if it has yet to admit the node, because the removal may be
-	// from the very ring that it merges with. So does one that made the node change sides.
+	// Take the meetings that outlast the reset. An operator's meeting goes on if it has yet to admit the node, because
+	// the removal may come from the very ring that the node is meeting. A meeting with host goes on too.
 	meetings := n.meetings.Take(func(m *meeting.Meeting) bool { return !m.Joined && !m.Silent || m.Node == host })
 	var links []string
 	for _, m := range meetings {
 		links = append(links, m.Node)
 	}
 
-	// The reset clears n.stay, so the rest reads the copy.
+	// The reset clears n.stay, which includes n.changing and n.weight, so the rest reads a copy.
 	before := n.stay
 	n.reset(now, effect.ErrOut, append(links, host), out)
 	if before.changing {
 		n.changedSides = now
 	}
 	n.staysOut, n.evicted = verdict.Action == admission.StayOut, op.Reason == placement.Evicted
+
+	// Start a meeting with host, unless one is in progress.
 	if host != "" && !slices.Contains(links, host) {
-		// A change of sides may be an operator's request, and the rules of Fork have checked for a removal.
+		// A Returning meeting yields to an operator's removal. A change of sides is not marked as one: an operator may
+		// have requested it, and the rules of Fork have already checked for a removal.
 		meetings = append(meetings, &meeting.Meeting{Ticket: n.tickets.Next(), Node: host, Silent: true, Returning: !before.changing})
 	}
 	if len(meetings) > 0 {

@@ -77,11 +77,14 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 		out.Finish(t, effect.ErrLeaving)
 		return t
 	case n.replica.Alone():
+		// There is no ring to leave, but the node must stop entering one, and must not rejoin by itself.
 		entering := n.replica.Writing() // a write that makes it a member may already be on disk
 		n.abandon(effect.ErrOut, out)
 		n.replica.Withdraw()
 		n.staysOut, n.evicted = true, false
 		if entering {
+			// Overwrite the saved state before the leave completes. The node needs a new author, because the abandoned
+			// write has used the counter of the old one.
 			n.replica.RenewAuthor()
 			n.leave = &leaving{ticket: t} // blocks founding and meeting until that state is overwritten
 			n.write(now, nil, nil, func(_ time.Time, err error, out *effect.Output) {
@@ -95,13 +98,14 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 		return t
 	}
 
+	// need is a majority of the ring and at least two, as far as there are other members.
 	others := n.replica.Size - 1
 	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2)), lonely: n.absent.Len() == others}
 	if n.mesh.Sparse() {
 		n.leave.need = min(n.leave.need, max(n.mesh.Links(), 1))
 	}
-	// Supersede the operations of an earlier stay in this ring too, or one of them could win over the
-	// leave.
+	// The tombstone must also supersede the operations of an earlier stay in this ring, or one of them could win over
+	// the leave.
 	known := placement.Merge(n.replica.Known(n.replica.ID), n.past.Entry(n.replica.Ring, nil))
 
 	// A durable node saves the tombstone before it announces it, so that the node is still out after a crash.
@@ -112,6 +116,8 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 				out.Finish(t, err)
 				return
 			}
+
+			// The tombstone has taken effect. Announce it at once, and repeat it for leaveTries Periods.
 			n.leave.own = n.replica.Own()
 			n.replica.Detector.Leave(now, &n.live)
 			n.live = liveness.Output{} // tickLeave sends the record instead
@@ -123,7 +129,8 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 	return t
 }
 
-// tickLeave repeats the leave announcement to the peers that have not acknowledged it.
+// tickLeave repeats the leave announcement, every half Period, to the peers that have not acknowledged it. It finishes
+// the leave once enough members have acknowledged, no member can, or the time is up.
 func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 	l := n.leave
 	if l == nil || l.own == nil || !timer.Due(l.again, now) {
@@ -134,7 +141,8 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 		Ring: n.replica.Ring, Self: l.own, Recs: []*liveness.Rec{l.rec}, Pass: message.PassAll, Ack: uint64(l.ticket),
 	}
 
-	// A member in another epoch discards that announcement, but considers the report of an exit.
+	// A member in a later epoch would discard that announcement. It gets a report of the exit instead, which is marked
+	// Out and is considered in any epoch.
 	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
 
 	for _, p := range n.mesh.Peers() {

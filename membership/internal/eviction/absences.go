@@ -171,28 +171,30 @@ const turnsMax = 10
 
 // Overdue returns the evictions of the members that have been down for Config.RemoveDownAfter.
 //
-// Members take turns in ID order, two Periods apart, because an earlier one may have eviction
-// disabled or lack a signing key. The turns restart when a member goes down or returns;
-// otherwise all members whose turn had passed would evict at once.
+// The live members take turns in ID order, two Periods apart, because a member with an earlier turn may have eviction
+// disabled or lack a signing key. The turns restart when a member goes down or returns. Otherwise all members whose
+// turn had passed would evict at once.
 //
-// With LeaseStays, only the first member requests the lease. None is needed if all absent
-// members stopped gracefully: there is no other side, and one of them may still hold the
-// lease.
+// With LeaseStays, only the first member evicts. Unless leased reports that it holds the lease, Overdue requests the
+// lease in out, and returns nothing. No lease is needed if all absent members stopped gracefully: there is no other
+// side, and one of them may still hold the lease.
 func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops []replica.Operation) {
 	if !a.stable(now, 0) {
 		return nil
 	}
 
-	// ahead is the number of members whose turns come before this node's.
-	// A flapping member may never run for long enough to take its turn.
+	// ahead is the number of members whose turns come before this node's. It omits flapping members, which may never
+	// run for long enough to take their turns.
 	ahead := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
 	needsLease := a.cfg.SplitBrain == LeaseStays && a.unreachable() > 0
 	if ahead > 0 && needsLease || !a.stable(now, a.turns(min(ahead, turnsMax))) {
 		return nil
 	}
 
+	// A member must have been down since both of these times. The second matters for a flapping member, whose changes
+	// do not restart the wait that stable has checked.
 	overdue := a.activeTime(now).Add(-a.cfg.RemoveDownAfter - a.turns(ahead))
-	settled := a.activeTime(now).Add(-a.cfg.StableAfter) // a.calm does not cover a flapping member
+	settled := a.activeTime(now).Add(-a.cfg.StableAfter)
 
 	for _, x := range a.list {
 		if x.spared && needsLease || x.since.After(overdue) || x.since.After(settled) {
@@ -201,12 +203,13 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		ops = a.appendEviction(ops, x)
 	}
 
-	// A side may evict only if the strategy for a split brain allows it, and a displaced process never does.
+	// A side may evict only if the strategy for a split brain allows it. A process that is displaced, because another
+	// has its ID, never evicts: its records may show live members as down.
 	if len(ops) == 0 || a.replica.Detector.Displaced(now) || !a.cfg.SplitBrain.Allows(a.Tally(), a.cfg.Quorum) {
 		return nil
 	}
 	if needsLease && !leased {
-		out.Lease = out.Lease || !a.asked
+		out.Lease = out.Lease || !a.asked // at most one request is outstanding
 		a.asked = true
 		return nil
 	}

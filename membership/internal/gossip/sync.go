@@ -10,15 +10,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/timer"
 )
 
-// HandleDigest records a peer's digest. If it differs from this node's, it schedules anti-entropy
-// after a short delay, in which gossip in flight may remove the difference.
+// HandleDigest compares a peer's digest, which holds the hashes of its tables, with this node's. If they differ, it
+// schedules anti-entropy after a short delay, in which gossip in flight may remove the difference.
 func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out *effect.Output) {
 	p := g.mesh.Peer(from)
 	if p == nil || g.replica.Alone() {
 		return
 	}
 
-	// The digest of the entries also shows whether the peer is in this ring.
+	// The hash of the placement table also shows whether the peer is in this ring. A peer that is not known to be is
+	// unidentified, and is greeted instead of synchronized.
 	switch {
 	case d.Placement == 0:
 		p.Unidentified = true // it became standalone while it was linked
@@ -33,13 +34,14 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 
 	mine := g.replica.Digest()
 	if d.Placement == mine.Placement {
-		g.mesh.Confirm(now, p)
+		g.mesh.Confirm(now, p) // equal tables prove that the peer is on this node's side of any fork
 	}
 	p.Differs = message.Digest{}
 	if d.Broadcasts != mine.Broadcasts {
 		g.offerBroadcasts(from, out)
 	}
 	if d.Placement != mine.Placement || d.Liveness != mine.Liveness {
+		// TickSync picks among the peers whose Differs is set. The delay is random, from 2% to 6% of a Period.
 		p.Differs = d
 		g.syncAt = timer.Earlier(g.syncAt, now.Add(g.period/50+time.Duration(g.rng.Int64N(int64(g.period)/25))))
 	}

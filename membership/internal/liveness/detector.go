@@ -173,6 +173,7 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 	d.tickProbes(out)
 	d.tickIndirect(out)
 
+	// Run the timers that are due, each of which concerns one node.
 	for d.timers.next() <= d.now {
 		switch t := d.timers.take(); t.task {
 		case look:
@@ -182,13 +183,15 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		case speak:
 			d.reportCrash(t.node, out)
 		case redial:
+			// The link broke as in a crash, and is still missing. A refused dial would confirm the crash.
 			if p := d.peers.byNode[t.node]; p != nil && p.broke && !p.linked {
 				out.Dials = append(out.Dials, t.node)
 			}
 		}
 	}
 
-	// Once in each round, recover some health, and start the next probe.
+	// Once in each round, which lasts one Period, start the next regular probe. The local health multiplier also falls
+	// by one if it has not been adjusted for a while.
 	if d.turn <= d.now {
 		if d.elapsed(d.ailed, healthFor) {
 			d.adjustHealth(-1)
@@ -196,7 +199,8 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		d.checkIsolation(out)
 		d.nextTurn(out)
 
-		// The next turn comes at this member's phase within the next round of the shared clock.
+		// All members share a clock of rounds. The next turn comes at this member's offset, d.phase, within the next
+		// round.
 		intoRound := time.Duration(d.count()%steps) * d.cfg.Period / steps
 		d.turn = d.now - intoRound + d.cfg.Period + d.phase
 	}
@@ -292,7 +296,8 @@ func (d *Detector) quorum() int {
 	return min(quorumMax, d.witnesses()/2+1)
 }
 
-// set replaces a node's record, updates its suspicion and probes, and reports the change.
+// set replaces a node's record by r, and updates the node's suspicion and probes. It reports the change in out, with
+// the reason why.
 func (d *Detector) set(r *Rec, why string, out *Output) {
 	old, known := d.recs.Get(r.Node)
 	d.recs.Set(r)
@@ -307,8 +312,8 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if p := d.peers.byNode[r.Node]; p != nil {
 		d.peers.sort(p, r.Status)
 		if known && r.Status == Alive {
-			// The node has refuted the evidence against it. A broken link still counts, unless
-			// it led to an earlier run of the node.
+			// The node has refuted the evidence against it, so that is cleared. Only a link that broke during the
+			// node's current run still counts.
 			p.since, p.failures = d.now, 0
 			p.refused = false
 			p.broke = p.broke && r.sameRun(old)
@@ -322,7 +327,8 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if r.Status == Alive {
 		d.noteRecovery(old, r, s)
 	}
-	// A higher incarnation number alone is not reported.
+
+	// A record that differs only by a higher incarnation number is not reported.
 	if old.Status != r.Status || !r.Restates(old) {
 		out.Changes = append(out.Changes, Change{old, r, why})
 	}

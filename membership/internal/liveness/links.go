@@ -54,8 +54,8 @@ func (d *Detector) Broke(now time.Time, node string, hard bool, out *Output) {
 	}
 }
 
-// Unreachable reports that a dial failed. refused means that the node's host refused the
-// connection. After a link that broke hard, a refusal is hard evidence of a crash.
+// Unreachable reports that a dial failed. refused means that the node's host refused the connection. A refusal is hard
+// evidence of a crash if the last link broke hard, that is, without a graceful close.
 func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Output) {
 	d.wake(now)
 	p := d.peers.byNode[node]
@@ -70,8 +70,9 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 			p.redials++
 			d.timers.add(d.now+d.cfg.Period/40, redial, node)
 		}
-		// Other members may have a link, so probe through them, but at most once a Period. A
-		// probe dials too, so one for each failed dial would loop.
+		// Other members may have a link, so probe through them. A probe dials too, so one probe for each failed dial
+		// would loop. p.sought limits them to one in a Period. The argument false marks a probe outside the regular
+		// rounds.
 		if !d.probing(node) && (p.sought == 0 || d.now >= p.sought+d.cfg.Period) {
 			p.sought = d.now
 			d.probe(node, false, out)
@@ -80,8 +81,9 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 	}
 
 	p.broke, p.refused = false, true
-	// The first quorum in rank order reports at once. The others follow in turn, if still
-	// needed.
+
+	// Many members may have the same evidence, but a quorum of reports suffices. All members compute the same ranking
+	// of the reporters. The first quorum reports at once, and each further one a little later, if still needed.
 	if turn := time.Duration(d.rank(node)/d.quorum()) * (d.cfg.Period / 40); turn > 0 {
 		d.timers.add(d.now+turn, speak, node)
 	} else {

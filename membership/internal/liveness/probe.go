@@ -28,12 +28,12 @@ type probe struct {
 	round bool    // a regular probe of a round, not one triggered by a suspicion
 }
 
-// nextTurn starts this round's probe, unless the previous one is still pending. An unhealthy
-// member has longer timeouts, and so probes less often.
+// nextTurn starts the regular probe of this round, unless the probe of an earlier round is still pending. A round lasts
+// one Period. A member with poor local health has longer timeouts, and so probes less often.
 func (d *Detector) nextTurn(out *Output) {
 	if n := len(d.peers.fallen); n > 0 {
-		// Also ping one node that is down. Its link may work again after a partition has
-		// healed.
+		// Also ping one random node that is down, with its record, which the node can refute. Its link may work again
+		// after a partition has healed.
 		node := d.peers.fallen[d.rng.IntN(n)].node
 		r, _ := d.recs.Get(node)
 		d.sendRecord(node, r, out)
@@ -41,15 +41,20 @@ func (d *Detector) nextTurn(out *Output) {
 	if slices.ContainsFunc(d.probes, func(p probe) bool { return p.round }) {
 		return
 	}
-	// If the target is suspect, also probe the node that it should have probed. Otherwise,
-	// when many nodes fail at once, most would be detected late.
+
+	// The members form a circle, on which d.place is this member's position. The number of the round, d.count()/steps,
+	// selects each member's target. The last argument of next is the length of a chain: 1 is this member's target, 2
+	// is the target of that target, and so on.
+	//
+	// The loop normally ends after the first target. A suspect target may fail to probe its own target, so this member
+	// follows the chain. Otherwise, when many nodes fail at once, most would be detected late.
 	for times := range turnMax {
 		p := d.peers.next(d.place, d.count()/steps, times+1)
 		if p == nil {
 			return
 		}
 		if !d.probing(p.node) {
-			d.probe(p.node, true, out)
+			d.probe(p.node, true, out) // true: a regular probe
 		}
 		if d.status(p.node) == Alive {
 			return
@@ -87,8 +92,9 @@ func (d *Detector) probe(node string, round bool, out *Output) {
 	d.try(&d.probes[len(d.probes)-1], out)
 }
 
-// try sends the next messages of a probe: a ping, a second one if the ack is late, and then
-// also PingReqs. If there is no link to the node, it dials, and relies on indirect probes.
+// try sends the next messages of a probe, and sets the time of the next try. The first try sends a ping, and later ones
+// repeat it. After a quarter of a Period, a try also sends PingReqs, which ask other members (the helpers) to ping the
+// node. If there is no link to the node, try dials, and relies on the helpers.
 func (d *Detector) try(p *probe, out *Output) {
 	quarter := d.scaled(d.cfg.Period / 4)
 
@@ -107,7 +113,8 @@ func (d *Detector) try(p *probe, out *Output) {
 	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
 	p.pings++
 
-	// After a quarter of a Period the helpers are asked too, except so late that their replies would miss the end.
+	// Schedule the next try. The helpers are asked only in the second and third quarters of the probe, because later
+	// replies would miss its end.
 	switch {
 	case p.pings == 1:
 		p.due = d.now + d.timeout(peer)
@@ -171,8 +178,8 @@ func (d *Detector) correct(r *Rec, out *Output) {
 	}
 }
 
-// sendPingReqs sends PingReqs to up to helpersMax linked members, and returns their number. It scans
-// from a random peer, and prefers members in distinct zones.
+// sendPingReqs asks up to helpersMax linked members to ping the target of p, and returns the number that it has asked.
+// It prefers helpers in distinct zones, whose paths to the target are less likely to fail together.
 func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 	var zones [helpersMax]string // of the helpers that were asked
 	var spare [helpersMax]string // helpers that add no zone, and are asked only if too few others exist
@@ -182,6 +189,8 @@ func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 		asked++
 	}
 
+	// Scan from a random peer, to spread the work. The scan is bounded, so that its cost does not grow with the
+	// cluster.
 	n := len(d.peers.turns)
 	from := d.rng.IntN(max(n, 1))
 	for i := 0; i < min(n, 8*helpersMax) && asked < helpersMax; i++ {
@@ -197,6 +206,8 @@ func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 			spared++
 		}
 	}
+
+	// Fill the remaining places with helpers that add no zone.
 	for i := 0; i < spared && asked < helpersMax; i++ {
 		send(spare[i])
 	}
@@ -249,6 +260,7 @@ func (d *Detector) probeOf(seq uint32) int {
 
 // handleAck completes a probe, with a direct ack or one that a helper has relayed.
 func (d *Detector) handleAck(from string, m *Ack, out *Output) {
+	// Any ack synchronizes the round clock, and shows that this member is not cut off.
 	d.align(m.Round)
 	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)
@@ -260,10 +272,13 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 
 	p := d.probes[i]
 	d.probes = slices.Delete(d.probes, i, i+1)
+
+	// A completed probe improves the local health. m.Reach tells whether the sender can reach this member.
 	d.heal()
 	d.noteReach(m.Reach)
 
-	// An ack that came through a helper shows that the node is alive, but not that the direct path works.
+	// A direct ack clears the peer's counts of failures. An ack that came through a helper shows that the node is
+	// alive, but not that the direct path works. astray counts such acks in a row.
 	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
 		peer.astray, peer.failures = 0, 0
 		if p.seq == m.Seq { // the ack of a repeated ping would give a false round-trip time

@@ -58,8 +58,11 @@ func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 	d.renew(next.Inc, next, out)
 }
 
-// learnOfSelf handles a record with this member's ID. If it is newer than the member's own,
-// the member refutes it with a higher incarnation or epoch.
+// learnOfSelf handles a record with this member's ID. If the record is newer than the member's own, the member normally
+// supersedes it. A higher incarnation does that within one run of the process, and a higher epoch across runs.
+//
+// novel reports that r was stored instead, because this member has left or has given up its ID to a duplicate: another
+// running process with the same ID.
 func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 	if !r.Newer(d.self) {
 		return false
@@ -73,7 +76,8 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 		return true
 	}
 
-	// A suspicion of this very run is refuted with a higher incarnation.
+	// own reports that r describes this very process. A suspicion of its current run is refuted with a higher
+	// incarnation. Being suspected suggests that this member is slow, so its local health multiplier rises too.
 	own := r.UID == d.self.UID && r.Born == d.self.Born
 	if own && r.Epoch == d.self.Epoch && r.Status != Left {
 		d.adjustHealth(1)
@@ -85,9 +89,14 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 	if r.Epoch >= epochMax {
 		return false
 	}
+
+	// clashed reports true if r comes from a running duplicate that keeps the ID.
 	if !own && d.clashed(r, out) {
 		return true
 	}
+
+	// Supersede r. The birth times decide between duplicates, so correct this one if a slow clock makes it seem the
+	// earlier. Remember r, so that clashed can recognize a process that supersedes this record in turn.
 	next := *d.self
 	next.Epoch, next.Inc = r.Epoch+1, 0
 	if d.arrivedAfter(r) {

@@ -47,6 +47,7 @@ func appendText[T string | []byte](dst []byte, s T) []byte {
 // ParseRec decodes a record, which must fill data. It accepts only the canonical encoding of
 // [AppendRec], and does not retain data. Errors wrap [ErrRec].
 func ParseRec(data []byte) (*Rec, error) {
+	// The parser keeps its first error and then returns zero values, so the fields need no checks of their own.
 	p := parser{data: data}
 	if v := p.take(1); len(v) == 1 && v[0] != recVersion {
 		return nil, fmt.Errorf("unsupported version %d: %w", v[0], ErrRec)
@@ -64,6 +65,7 @@ func ParseRec(data []byte) (*Rec, error) {
 	if meta := p.sized("metadata", MetaMax); len(meta) > 0 {
 		r.Meta = slices.Clone(meta)
 	}
+
 	switch {
 	case p.err != nil:
 		return nil, p.err

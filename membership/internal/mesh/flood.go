@@ -12,11 +12,16 @@ const Circles = circles
 // floods on any link. It covers the time that its links to its neighbors take to open.
 const newcomerFor = linkDelayMax + 2
 
-// FloodLinks returns the peers to which a flood goes. In a sparse mesh it omits the links
-// that calls and indirect probes have opened, of which there may be one to every member,
-// unless half of the neighbors are not linked. If successors is positive and that many are
-// linked, it also omits the other neighbors: every member receives a copy on each such circle.
+// FloodLinks returns the peers to which a flood goes. A flood is gossip that every member forwards.
+//
+// In a full mesh, the result is every linked member. In a sparse mesh it is normally the neighbors and the newcomers.
+// That omits the links that calls and indirect probes have opened, of which there may be one to every member.
+//
+// The neighbors include the node's successor on each of several circles that order all members. If successors is
+// positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
+// copy along each of those circles.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
+	// Count the neighbors, and how many of them are linked.
 	wanted, linked := 0, 0
 	for _, p := range m.peers.active {
 		if !p.wanted() {
@@ -33,6 +38,7 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
 
+	// next holds the linked successors, up to the requested number.
 	next := make([]string, 0, Circles)
 	for _, id := range m.around.next {
 		if p := m.peers.get(id); len(next) < successors && p.Member() {

@@ -62,8 +62,8 @@ func (m *Mesh) Release(now time.Time, id string) {
 	}
 }
 
-// want schedules a link to a member. Of two members, the one that joined later dials at once.
-// The other dials only after a delay, so that they do not dial simultaneously.
+// want makes a member a neighbor, and schedules a link to it. Of two members, the one that joined later dials at once.
+// The other dials only after one to two Periods, so that they do not dial simultaneously.
 func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	p := m.peers.make(id)
 	if p.wanted() {
@@ -71,13 +71,18 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	}
 	m.peers.active.add(p)
 	p.since = now
-	if !m.replica.Seen(id) { // the record may have been collected
+
+	// A member without a record may have been forgotten and inserted again, so its link must earn trust anew.
+	if !m.replica.Seen(id) {
 		m.Disagree(id)
 	}
 
 	switch {
 	case p.Up() || p.kept(): // there is nothing to dial
 		m.keep(p, out)
+
+		// A linked peer that has not shown this ring may not know that it is a member. The ticket 0 marks a Welcome
+		// that answers no Meet.
 		if p.Up() && p.Unidentified {
 			m.Welcome(id, 0, out)
 		}
@@ -133,8 +138,8 @@ func (m *Mesh) cameAfter(id string) bool {
 	return mine.At > its.At || mine.At == its.At && m.replica.ID > id
 }
 
-// openLinks opens the links that are due, at most openingMax at a time, and closes those that
-// are no longer wanted.
+// openLinks opens the links that are due, at most openingMax at a time, and closes the links that are no longer wanted.
+// If hurry is set, no change waits for membership to become stable.
 func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 	if !timer.Due(m.next, now) {
 		return
@@ -142,12 +147,13 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 	m.next = time.Time{}
 	m.invite(now, out)
 	for _, p := range slices.Clone(m.peers.active) {
+		// Only a scheduled link is waiting to be opened, and only a released one to be closed.
 		if p.intent == idle || p.intent == held {
 			continue
 		}
 
-		// A change is due once membership has been calm, or has been deferred for too long. A dial also waits for its
-		// own time.
+		// at is when the change is due: a quarter of a Period after the last change of membership, but at most
+		// linkDelayMax Periods after it was requested. A dial also waits for the time that want has chosen.
 		at := m.calm.Add(m.cfg.Period / 4)
 		if latest := p.since.Add(linkDelayMax * m.cfg.Period); latest.Before(at) {
 			at = latest
@@ -214,15 +220,18 @@ func (m *Mesh) DialEntryAddr(u replica.Member, out *effect.Output) {
 // StatusChanged updates the links, absences and neighbors after a member's record has changed.
 func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Output) {
 	id := c.New.Node
+
+	// A record's epoch identifies a run of the node. A node that changes sides in a fork begins a new run, and must no
+	// longer count as being on the other side.
 	if c.Old == nil || c.Old.Epoch != c.New.Epoch {
-		m.forgetFork(id) // the finding concerned an earlier run
+		m.forgetFork(id)
 	}
 	e := m.replica.Entry(id)
 	if id == m.replica.ID || !e.Present(m.replica.Policy()) {
 		return
 	}
 
-	// A kept link follows the member's record.
+	// If the driver keeps a link to the member, start probing it with its first record, and follow its address.
 	if p := m.peers.get(id); p != nil && p.kept() {
 		_, op := e.Winner(m.replica.Policy())
 		before := op.Addr // the only known address if it had no record
@@ -238,11 +247,14 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 
 	m.watchForeign(id)
 	isDown := c.New.Status >= liveness.Down
+
+	// A member whose first record shows it alive may be closer than a current neighbor.
 	if c.Old == nil && !isDown && m.around.sparse {
 		m.consider(now, id, out)
 	}
 
-	// The rest concerns a member that has gone down or has returned.
+	// The rest concerns a member that has gone down or has returned. If neither happened, only a restart is noted, so
+	// that a flapping member is recognized.
 	if isDown == m.absent.Has(id) {
 		if !isDown && c.Old != nil && c.Old.Epoch != c.New.Epoch {
 			m.absent.Restarted(now, id)
@@ -254,7 +266,7 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 	} else {
 		m.absent.Returned(now, id)
 		m.arrived(now, id)
-		m.redialAll(out)
+		m.redialAll(out) // a partition may have healed
 	}
 	if m.around.sparse {
 		m.rearrange(now, id, out)

@@ -122,6 +122,8 @@ func ParseEntry(data []byte) (*Entry, error) {
 
 // parseOp decodes the output of appendOp, as an operation on the entry of id.
 func parseOp(data []byte, id string) (Op, error) {
+	// The reader remembers an error in r.bad, so one check at the end suffices. The arguments of uint are the valid
+	// range.
 	r := reader{rest: data}
 	op := Op{Reason: Reason(r.uint(1, uint64(Evicted)))}
 	op.Kind = op.Reason.kind()

@@ -9,6 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
+// This file separates the operations of an entry by their authors. A dot names one operation by its author (the actor)
+// and a counter. The context of an entry covers the dots of all operations that it holds or has superseded.
+
 // pastMax limits the authors in [FieldPast], so that it leaves room for the other fields.
 const pastMax = 127
 
@@ -87,11 +90,11 @@ func (e *Entry) Separable(author func(actor string) bool) bool {
 	return recorded
 }
 
-// Only returns the part of the entry that the given authors have written, or nil if none of their
-// operations remains. If no other operation remains, that is the entry itself, with its whole history.
+// Only returns the part of the entry that the selected authors have written. The result is nil if the entry has no
+// operation of theirs. If it has only their operations, the result is the entry itself, with its whole history.
 //
-// If the entry is [Entry.Separable], the part is the merge of those operations as they were written.
-// Otherwise they are assumed to have superseded the operations of these authors, and no others.
+// If the entry is [Entry.Separable], the part is the merge of those operations as they were written. Otherwise the
+// operations are assumed to have superseded the earlier operations of the selected authors, and no others.
 func (e *Entry) Only(author func(actor string) bool) *Entry {
 	var kept []vectorclock.Dot
 	ops := make(map[vectorclock.Dot]Op)
@@ -108,8 +111,8 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 	}
 	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
 
-	// Write the operations again, on top of those that they have superseded. The errors are
-	// impossible, because the dots come from a valid entry.
+	// Compute the clock of the operations that the kept ones have superseded. For each author, dot.Count is lowered to
+	// the last such operation. The errors here and below are impossible, because the dots come from a valid entry.
 	var superseded vectorclock.Clock
 	past, recorded := e.pastOf(author)
 	for dot := range e.Context().Dots() {
@@ -118,7 +121,7 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 			dot.Count = kept[i].Count - 1
 		case recorded: // of any other author, the kept operations have recorded what they have seen
 			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])
-		case !author(dot.Actor):
+		case !author(dot.Actor): // without a record, only the selected authors count
 			continue
 		}
 		if dot.Count > 0 {
@@ -126,6 +129,7 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 		}
 	}
 
+	// Write the kept operations again, on top of that clock.
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {
 		_, _ = part.Put(&superseded, dot.Actor, ops[dot])

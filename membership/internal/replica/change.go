@@ -25,11 +25,14 @@ type Changes struct {
 // Operations validates c and translates it into operations on this node's table. It omits
 // changes that would have no effect.
 func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
+	// An insertion of a member has no effect. Known includes this node's writes that are still being saved.
 	for _, m := range c.Insert {
 		if known := r.Known(m.ID); !known.Present(r.Policy()) {
 			ops = append(ops, r.presentOp(known, m, placement.Inserted))
 		}
 	}
+
+	// An update inserts a node that is no member. For a member, it needs a new weight, address or zone.
 	for _, m := range c.Update {
 		known := r.Known(m.ID)
 		o := r.presentOp(known, m, placement.Updated)
@@ -38,6 +41,7 @@ func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
 			ops = append(ops, o)
 		}
 	}
+
 	for _, id := range c.Remove {
 		if id == r.ID {
 			return nil, effect.ErrSelf
@@ -47,7 +51,8 @@ func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
 		}
 	}
 
-	// An ID that the table lacks needs a new entry, which counts toward its limit.
+	// Validate the operations, and count the IDs that the table lacks. Each of those needs a new entry, which counts
+	// toward the table's limit.
 	fresh := 0
 	for _, o := range ops {
 		if err := placement.Check(o.ID, o.Op); err != nil {

@@ -14,7 +14,7 @@ func (r *Replica) Announce(old, cur *placement.Entry, was, is bool, out *effect.
 	_, op := cur.Winner(r.Policy())
 	e := effect.Event{Node: cur.Key(), By: op.By, Reason: op.Reason, Weight: op.Weight, Entry: cur}
 
-	// An entry with several operations has concurrent ones.
+	// An entry keeps several operations only if they are concurrent. Report the conflict when their number changes.
 	if cur.Len() > 1 && (old == nil || old.Len() != cur.Len()) {
 		e.Kind = effect.Conflict
 		out.Emit(e)
@@ -26,6 +26,7 @@ func (r *Replica) Announce(old, cur *placement.Entry, was, is bool, out *effect.
 	case was && !is:
 		e.Kind = effect.Exited
 	case is:
+		// The node stays a member, so only a new weight is an event.
 		if old == nil {
 			return
 		}

@@ -49,24 +49,31 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 	if err := r.maySign(ops); err != nil {
 		return nil, err
 	}
+
+	// An author's name begins with an ID of the ring that it writes in, so the author may have to change first.
 	r.settleAuthor(ops, reserved)
 
 	entries := make([]*placement.Entry, len(ops))
 	for i, o := range ops {
 		o.Op.By = r.ID
+
+		// An operation that makes a node a member records which of the node's processes it admits.
 		if o.Op.Kind == placement.Present && placement.IsNode(o.ID) {
 			o.Op = o.Op.Admitting(r.admitted(now, o))
 		}
-		// The deleted tombstone returns if this epoch loses to a concurrent one.
+
+		// Also supersede the tombstone that the last collection has deleted, if any. That tombstone returns if this
+		// epoch loses to a concurrent one.
 		known := placement.Merge(o.Known, r.Epoch.Tomb(o.ID))
 		if placement.IsNode(o.ID) {
-			o.Op = o.Op.Superseding(known)
+			o.Op = o.Op.Superseding(known) // records the operation's causal past
 		}
 		entries[i] = r.Author.Write(now, known, o.ID, o.Op)
 	}
 
+	// An entry can be unauthorized although this node has signed it, if an operator has used the maximum timestamp.
 	for _, e := range entries {
-		if !r.Authorized(e) { // an operator has used the maximum timestamp
+		if !r.Authorized(e) {
 			return nil, fmt.Errorf("other members would reject the change as unauthorized: %w", effect.ErrUnsigned)
 		}
 	}
