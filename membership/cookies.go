@@ -177,9 +177,11 @@ func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
 	return v.cookies(rings, rings[c.cfg.ID]), ctx.Err()
 }
 
-// cookies returns the status of each cookie, given the keyrings of the members and that of this node.
+// cookies returns the status of each cookie. rings holds each member's keyring, by the member's ID, and own is this
+// node's keyring.
 func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie) {
-	// The cookies to which a rotation has given a phase.
+	// List the cookies to which a rotation has given a phase. used reports whether a rotation has selected a cookie to
+	// dial with.
 	used := false
 	for _, c := range v.keys.Cookies(v.settings.Policy) {
 		for phase, p := range cookiePhases {
@@ -190,7 +192,8 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 		used = used || c.Phase == placement.CookieUsed
 	}
 
-	// The other cookies that some member has.
+	// Add the other cookies that some member has. They count as accepted, except for the cookie that this node dials
+	// with.
 	for _, ring := range rings {
 		for _, id := range ring {
 			if slices.ContainsFunc(cookies, func(c Cookie) bool { return c.ID == id }) {
@@ -270,12 +273,13 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 		return ErrAlone
 	}
 
+	// Refuse a step that would lock out a member, judging by the cookies that the members have now.
 	rings := c.keyrings(ctx, v)
 	if err := v.ready(rings, rings[c.cfg.ID], id, to); err != nil {
 		return err
 	}
 
-	// That check holds only for the phases in v, so another rotation in the meantime fails this one.
+	// That check holds only for the phases in v. If another rotation has changed them meanwhile, this one fails.
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket {
 		if n.Entries().Len() > 0 && v.keys != entryOf(n, placement.Keys) {
 			return n.Refuse(ErrChanged, out)

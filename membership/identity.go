@@ -9,17 +9,21 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// restrict limits a link to a node of another ring to the messages that can merge the
-// two rings, and to admin requests. It is the kernel's Config.Restrict.
+// restrict limits a link to a node of another ring to gossip, which can merge the two rings, and to admin requests. It
+// returns nil for a link without limits. It is the kernel's Config.Restrict.
 func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	if link.Peer().Role != transport.RoleNode {
 		return nil
 	}
 
+	// Record the link, and find out from its handshake how the peer's ring relates to this node's.
 	id := link.Node()
 	listed, heard := c.lists(id)
 	rel := c.identities.Track(link, listed && heard)
-	c.pools.wallet.Linked(id, link) // before the link carries any request
+
+	// The peer may have restarted, and forgotten the permits that it has granted for its pools on earlier links. Void
+	// them before the new link carries any request.
+	c.pools.wallet.Linked(id, link)
 
 	// A peer is compatible if it is in this node's ring, or if either of the two is in no ring.
 	if rel == identity.Compatible {
@@ -35,10 +39,11 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 		switch {
 		case q.Server == gossipName && q.Cast:
 			return true
-		case q.Incoming: // an unidentified peer may be a plain kernel
+		case q.Incoming: // an unidentified peer may be a kernel without membership, which never states a ring
 			return rel == identity.Unidentified || q.Server == EndpointName
 		}
-		// A command that is meant for a member must not go to a foreign node with the same ID.
+		// The request is outgoing, and only admin commands may pass. If this ring lists the peer's ID, the command is
+		// meant for that member, and must not go to a foreign node with the same ID.
 		listed, _ := c.lists(id)
 		return q.Server == EndpointName && !listed
 	}

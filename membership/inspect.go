@@ -70,6 +70,7 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	}
 	slices.SortFunc(links, func(a, b Link) int { return strings.Compare(a.Node, b.Node) })
 
+	// Ping in parallel. Each goroutine writes only its own element.
 	var wait sync.WaitGroup
 	for i := range links {
 		if l := &links[i]; l.Connected && ctx.Err() == nil {

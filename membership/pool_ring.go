@@ -22,13 +22,15 @@ import (
 //
 // Ring returns the same snapshot, without allocating, until the ring changes. See [Pool.RingChanges].
 func (p *Pool) Ring() *hashring.Snapshot {
+	// Fast path: the cached ring was built from the current view.
 	r := &p.ring
 	if last, v := r.last.Load(), p.c.view.Load(); last != nil && last.of == v && last.empty == p.hasNoRing(v) {
 		return last.ring
 	}
 
-	// Apply the differences from the last view. If the last ring cannot serve as a base, start from an empty view and
-	// an empty ring.
+	// Apply the differences between the cached view and the current one. The cached ring cannot serve as a base if its
+	// update failed (late), if the settings differ, or if the node has gained or lost its ring. The update then starts
+	// from an empty view and an empty ring.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v, old := p.c.view.Load(), new(view)
@@ -43,7 +45,7 @@ func (p *Pool) Ring() *hashring.Snapshot {
 	if !empty {
 		err = r.ring.Update(func(tx *hashring.Tx) error { return p.change(tx, old, v) })
 	}
-	if err != nil { // unexpected, as in ringCache.follow
+	if err != nil { // unexpected, because members validate IDs and weights before they apply a change
 		p.c.log.Error("failed to apply membership change to the ring", "pool", p.name, "err", err)
 	}
 
@@ -68,12 +70,14 @@ func (p *Pool) hasNoRing(v *view) bool { return v.out || p.c.lacksRingIn(v) }
 func (p *Pool) RingChanges(ctx context.Context) iter.Seq2[*hashring.Snapshot, *hashring.Snapshot] {
 	last := p.Ring()
 	return func(yield func(before, after *hashring.Snapshot) bool) {
+		// Once the node has closed, one more turn yields the last change.
 		for closed := false; ctx.Err() == nil; {
 			updated := p.c.Updated() // first, so that a change after the next line is not missed
 			before, after := last, p.Ring()
 			last = after
 
-			// A node that joins takes its cluster's layout, and Diff needs the same layout on both sides.
+			// A node that joins takes its cluster's layout, but Diff needs the same layout on both sides. So an empty
+			// ring gets the layout of the other one.
 			switch {
 			case before.Len() == 0:
 				before = emptyLike(after)

@@ -45,6 +45,8 @@ func NewArcs(ring *hashring.Snapshot) Arcs {
 		if next == 0 {
 			first = index[point.Node]
 		}
+
+		// A point's arc runs from next up to and including the point.
 		if point.Position >= next { // of several points at one position, the first owns it
 			p.Arcs = join(p.Arcs, Arc{point.Position + 1 - next, index[point.Node]})
 			next = point.Position + 1

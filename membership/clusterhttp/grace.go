@@ -51,9 +51,9 @@ func (p *gracePeriod) end() {
 	p.earned = false
 }
 
-// watchAgreement keeps the grace period current between probes, so that its length does not
-// depend on their interval. It sends no messages while the cluster is unchanged, and returns
-// when the node is closed.
+// watchAgreement keeps the grace period current between readiness probes, so that its length does not depend on how
+// often they come. The grace period is the time for which a node stays ready while the members have different rings.
+// watchAgreement sends no messages while the cluster is unchanged, and returns when the node is closed.
 func (h *Handler) watchAgreement() {
 	closed := h.cluster.Kernel().Done()
 	for {
@@ -63,7 +63,8 @@ func (h *Handler) watchAgreement() {
 		default:
 		}
 
-		// While the members agree, wait for a change of the view or for a probe that finds a disagreement.
+		// Check whether the members agree. If they do, wait for a change of the view, or for a probe that finds a
+		// disagreement. A change starts the grace period, because agreement is unconfirmed until the next check.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
 		agree := !out && h.waiting(context.Background()) == ""
 		if h.grace.record(time.Now(), agree); agree {

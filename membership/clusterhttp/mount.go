@@ -11,7 +11,8 @@ import (
 func (h *Handler) route(r *http.Request) string {
 	rest := strings.TrimPrefix(r.URL.Path, "/")
 
-	// Behind http.StripPrefix, the path differs from the client's, and must not be cut again.
+	// If the path differs from the one that the client sent, a wrapper such as http.StripPrefix has already removed the
+	// mount point. It must not be removed again.
 	if _, known := h.routes[rest]; known && requestedPath(r) != r.URL.EscapedPath() {
 		return rest
 	}
@@ -24,7 +25,8 @@ func (h *Handler) route(r *http.Request) string {
 		return rest
 	}
 
-	// Otherwise, the pattern that the router has matched gives the mount point.
+	// Otherwise the mount point comes from the pattern that the router has matched. A pattern for a whole subtree, such
+	// as "/cluster/", is the mount point. A pattern for one path, such as "/cluster/readyz", may end with the route.
 	_, pattern, ok := strings.Cut(r.Pattern, "/") // drops the method and the host
 	if !ok {
 		return rest

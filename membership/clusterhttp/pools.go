@@ -25,8 +25,8 @@ type poolMember struct {
 	Share float64 `json:"share"`
 }
 
-// listPools returns the pools of which the members or their reports have a trace, sorted by name. A pool
-// that was retired has none. The shares are zero.
+// listPools returns the pools that the members' metadata or their reports mention, sorted by name. A retired pool is in
+// neither. The members' shares are left zero; see [poolRings.addShares].
 func listPools(members []membership.Member, reports []memberReport) []pool {
 	byName := make(map[string]*pool)
 	named := func(name string) *pool {
@@ -48,7 +48,7 @@ func listPools(members []membership.Member, reports []memberReport) []pool {
 	}
 	for _, r := range reports {
 		for _, name := range r.Pools.Drained {
-			// A report may be older than the member's return.
+			// The report may be outdated: the node may have resumed since, and be in the pool again.
 			if p := named(name); !p.has(r.Node) {
 				p.Drained = append(p.Drained, r.Node)
 			}

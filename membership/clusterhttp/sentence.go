@@ -54,6 +54,7 @@ func sentence(e membership.Event) string {
 		text = "this node restarted: read the member list again"
 	}
 
+	// A change of the ring also gets its reason and its author.
 	switch e.Kind {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
 		text += how(safeID(e.Reason), e.Node, by)

@@ -51,12 +51,14 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 
+	// Each turn of the loop writes text, and then waits for the next event or keep-alive.
 	out := http.NewResponseController(w)
 	alive := time.NewTicker(beat)
 	defer alive.Stop()
 	text := "retry: 500\n\n" // a browser reconnects after that many milliseconds
 	for {
-		// HTTP/2 resets even an idle stream at its deadline, so that must outlast the next beat.
+		// HTTP/2 resets even an idle stream at its write deadline, so the deadline must be later than the next
+		// keep-alive.
 		_ = out.SetWriteDeadline(time.Now().Add(beat + writeTime)) // a recorder in a test has none
 		if _, err := w.Write([]byte(text)); err != nil || out.Flush() != nil {
 			return
@@ -70,7 +72,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		case <-shutdown:
 			return
 		case <-alive.C:
-			text = ":\n\n"
+			text = ":\n\n" // a comment line, which keeps the connection alive
 		}
 	}
 }

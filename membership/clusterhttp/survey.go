@@ -154,18 +154,19 @@ func anyUnmeasured(reports map[string]memberReport) bool {
 	return false
 }
 
-// sample requests the statistics of every running member once.
+// sample requests the statistics of every running member once, and stores them in next.
 func (s *surveyor) sample(next *survey) {
 	members := s.cluster.Members()
 	next.time = time.Now()
 	next.interval = surveyInterval(len(members))
 
-	// A census gives the members half of its time.
+	// A census asks all members. It waits for their replies for half of its own time, so it gets twice replyTime.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*replyTime)
 	defer cancel()
 	census, err := membership.Operator{Kernel: s.cluster.Kernel(), Node: s.cluster.ID()}.Census(ctx)
 
-	// Every running member gets a reply: an empty one, the error of the census, or its own.
+	// Every running member gets an element: its own reply if there is one, and otherwise an empty one, with any error
+	// of the census.
 	replies := make(map[string]membership.MemberEntities)
 	for _, m := range members {
 		if !running(m) {
@@ -182,6 +183,8 @@ func (s *surveyor) sample(next *survey) {
 			replies[reply.Node] = reply
 		}
 	}
+
+	// The meter compares the counters with those of earlier samples, to find the recent activity.
 	next.members, next.history = s.meter.add(next.time, next.interval, replies)
 }
 

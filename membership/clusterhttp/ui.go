@@ -26,14 +26,17 @@ func (h *Handler) ui(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, string(fill(markup(page), slotsOf(h.look(r.Context())))))
 }
 
-// slotsOf returns the value of each slot of the page.
+// slotsOf returns the value of each slot, which is a named placeholder in the page's HTML.
 func slotsOf(s state) map[string]any {
+	// A replication factor of 0 means that none is recorded, or that the store which has it is unavailable.
 	replicas := "unspecified"
 	if s.Replicas != 0 {
 		replicas = strconv.Itoa(s.Replicas)
 	} else if slices.ContainsFunc(s.Stores, func(s StoreStats) bool { return s.State == "unavailable" }) {
 		replicas = "unknown"
 	}
+
+	// A node that is out of the ring shows its own row differently.
 	memberItem := memberRow
 	if s.Out {
 		memberItem = leaverRow

@@ -13,8 +13,8 @@ import (
 // TLSFiles are the paths that configure TLS. If all are empty, TLS is off.
 type TLSFiles struct{ CA, Cert, Key string }
 
-// Config returns the TLS configuration in the files, or nil if there are none. Errors spell a
-// setting such as "tls-ca" with name.
+// Config returns the TLS configuration in the files, or nil if no file is set. name converts a setting such as "tls-ca"
+// to the spelling that errors use for it.
 func (f TLSFiles) Config(name func(flag string) string) (*tls.Config, error) {
 	if f == (TLSFiles{}) {
 		return nil, nil

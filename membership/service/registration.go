@@ -112,7 +112,8 @@ func (r *registration) addrs() (addrs []string) {
 	return addrs
 }
 
-// verify returns nil if the record has a key, and errUnregistered if it certainly lacks it.
+// verify returns nil if the record of the instances has the given public key, and errUnregistered if it certainly lacks
+// the key. Any other error means that verify could not find out.
 //
 // A new instance registers and connects at once, so the cached record usually lacks its key, and verify
 // reads the store. Anyone can present an unknown key, so handshakes share those reads, which are
@@ -122,6 +123,8 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 	if r.latest.Load().HasKey(key) {
 		return nil
 	}
+
+	// Take the lock that lets one handshake at a time read the store.
 	asked := time.Now()
 	select {
 	case r.lookup <- struct{}{}:
@@ -129,7 +132,9 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	// A peer registers before it connects, so any read that began after it asked is conclusive.
+
+	// Another handshake may have read the store while this one waited. A peer registers before it connects, so any
+	// read that began after asked is conclusive. Otherwise read now.
 	if !r.lookedUp.After(asked) && !r.latest.Load().HasKey(key) {
 		if !sleep(ctx, time.Until(r.lookedUp.Add(lookupInterval))) {
 			return context.Cause(ctx)
@@ -138,6 +143,7 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 		// Other handshakes share the result, so the peer of this one must not be able to fail the read.
 		r.lookupErr = r.refresh(context.WithoutCancel(ctx))
 	}
+
 	switch {
 	case r.latest.Load().HasKey(key):
 		return nil

@@ -80,6 +80,8 @@ func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 	timeout := cmp.Or(s.OpenTimeout, 30*time.Second)
 	attempt, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
+	// An attempt that has timed out wraps ErrStore, which makes the service try again.
 	store, err := s.open(attempt)
 	switch {
 	case err == nil:

@@ -59,9 +59,9 @@ func (c *Checker) FindShared(members iter.Seq2[string, string]) {
 	c.shared = shared
 }
 
-// DialMembers dials the advertised address of each connected member whose link does not already
-// prove it. An address costs one handshake if it works. addrOf returns the address of a node, and
-// reports whether it is a member that is alive.
+// DialMembers checks that each connected member can be dialed at its advertised address. It warns about an address that
+// has failed in several calls in a row. An address that works costs one handshake, and is not checked again. addrOf
+// returns the advertised address of a node, and reports whether the node is a member that is alive.
 func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (string, bool)) {
 	// The map is built anew, which forgets the members that are no longer connected.
 	failures := make(map[advertised]int)
@@ -74,7 +74,8 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 			continue
 		}
 
-		// Skip an address that has been decided, or that the link's remote end proves.
+		// The count tries marks an address whose check is over. A link that ends at the advertised address proves it
+		// without a dial.
 		claim := advertised{p.ID, addr}
 		n := c.failures[claim]
 		if n == tries || p.Remote == addr {

@@ -65,7 +65,7 @@ func (c *Config) parse() ([]seed, error) {
 		switch {
 		case err == nil:
 			fixed = append(fixed, join(ip, port))
-		case c.Verbatim:
+		case c.Verbatim: // names are passed to the dialer unresolved
 			fixed = append(fixed, text)
 		default:
 			seeds = append(seeds, seed{text, func(ctx context.Context, _ *rand.Rand, _ func([]string)) ([]string, error) {
@@ -98,7 +98,8 @@ func discoverSeed(discover func(context.Context) ([]string, error)) seed {
 		err   error
 	}
 
-	// Only one goroutine looks a seed up, so running needs no lock.
+	// running reports that a call's result has not been received yet. Only one goroutine looks a seed up, so it needs
+	// no lock.
 	results, running := make(chan result, 1), false
 	return seed{"Config.Discover", func(ctx context.Context, _ *rand.Rand, _ func([]string)) ([]string, error) {
 		if !running {
@@ -168,7 +169,8 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 	rng.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
 	targets = targets[:min(len(targets), targetsMax)]
 
-	// Resolve them concurrently. While one lookup hangs, the addresses of the others are already reported.
+	// Resolve the targets concurrently. While a lookup hangs, the addresses found so far are passed to partial at
+	// intervals.
 	found, errs := make([][]string, len(targets)), make([]error, len(targets))
 	done := make(chan int, len(targets))
 	for i, target := range targets {

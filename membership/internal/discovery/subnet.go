@@ -35,6 +35,7 @@ func IsSubnet(addr string) bool {
 func ParseSubnet(addr string) (Subnet, error) {
 	invalid := fmt.Errorf("invalid subnet %.64q, want one such as 10.0.9.0/24, 10.0.9.0/24:7022 or [fdaa::/16]:7022", addr)
 
+	// Split off the port. If that fails, the whole address is the prefix, possibly in brackets.
 	var s Subnet
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil {

@@ -21,9 +21,11 @@ type kernelHandler struct {
 	self, gossip string
 }
 
-// Handle implements [slog.Handler].
+// Handle implements [slog.Handler]. It passes a record of the kernel to the queue, and waits for an important one to be
+// written.
 func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
-	// Copy the record with "node" renamed, and note what it is about.
+	// Copy the record, and note what it is about. The kernel's attribute "node" names the other end, so it becomes
+	// "peer".
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	var peer, server, pool string
 	var essential bool
@@ -36,12 +38,13 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		case "pool":
 			pool = a.Value.String()
 		case "count", "stack":
+			// The record reports lost casts, or a crash.
 			essential = true
 		}
 		out.AddAttrs(a)
 	}
 
-	// Hundreds of clients connect and exit routinely.
+	// Hundreds of clients connect and exit routinely, so their links are logged only at the debug level.
 	aboutLink := r.Message == transport.LinkUp.String() || r.Message == transport.LinkDown.String()
 	if aboutLink && message.IsClient(peer) {
 		out.Level = slog.LevelDebug
@@ -50,8 +53,14 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 
-	// The queue could still hold a count of lost casts or a crash when the program exits. Their writers
-	// wait, and so do those of the program's own faults. Neither delays a link or gossip.
+	// A record that is still queued when the program exits is lost. So the caller waits until these warnings and errors
+	// are written:
+	//
+	// - essential: lost casts, or a crash;
+	// - ofProgram: a fault of one of the program's servers;
+	// - ofSettings: a warning about no particular peer, server or pool, which concerns the configuration.
+	//
+	// All other records are only queued, so that a slow log delays neither links nor gossip.
 	ofProgram := server != "" && server != h.gossip
 	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == "" && pool == ""
 	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {

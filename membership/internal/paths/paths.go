@@ -144,7 +144,8 @@ func (t *Tracker) LinkUp(e transport.Event) {
 	*p = path{via: e.Peer.Via}
 }
 
-// DialFailed handles a failed dial.
+// DialFailed handles a failed dial. It reports a live member as [Unreachable] once dials to it have failed for
+// unreachableAfter probe intervals.
 func (t *Tracker) DialFailed(e transport.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -154,7 +155,8 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		return
 	}
 
-	// The first failure of a member's run begins a series. The member is reported once that has lasted long enough.
+	// The first failure begins a series, and so does the first one after the member has restarted (a new epoch). The
+	// member is reported once, when the series has lasted long enough.
 	p, wait := t.pathToLocked(e.Node), unreachableAfter*t.cfg.Period
 	switch {
 	case p.failing.IsZero() || p.epoch != r.Epoch:
@@ -165,6 +167,7 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Unreachable, Addr: e.Addr, Why: e.Err.Error()})
 	}
 
+	// ErrRefused means here that the address accepted the connection, and closed it without an answer.
 	if errors.Is(e.Err, transport.ErrRefused) {
 		p.closed++
 		if p.closed == proxiedAfter {

@@ -102,18 +102,21 @@ func (m *Machine) nextQueued() (Attempt, bool) {
 	return Attempt{}, false
 }
 
-// Finish records the outcome of an attempt.
+// Finish records the outcome of an attempt: where its address has led, and which addresses to dial because of that.
 func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	wasOnlyNode := m.isOnlyNode(now)
 	m.release(a)
+
+	// During the first search, remember the addresses that were tried since a member was reached.
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
-	if o.Node != "" { // the meeting may have changed the node's ring
+	if o.Node != "" { // the meeting may have changed the node's ring, and with it the addresses worth dialing
 		m.filter = nil
 	}
 
-	// A referral is followed once, and leads to no other, so that it cannot form a loop.
+	// A node that is out of its ring may refer the caller to another address. An address without a seed came from such
+	// a referral. Its own referral is not followed, so that referrals cannot form a loop.
 	if a.at.seed == nil {
 		return
 	}
@@ -121,17 +124,19 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		m.queue = slices.Insert(m.queue, 0, &address{addr: referral.Addr})
 	}
 
-	// Samples overlap, and one that a balancer has sent to a dead backend ends long after the later ones.
+	// Record whether the address leads to this node. Attempts at one address overlap, and one that a load balancer has
+	// sent to a dead backend ends long after the later ones. So only the newest attempt that has ended counts.
 	if a.number > a.at.ended {
 		a.at.ended = a.number
 
-		// A failed dial reveals no other node, so one that has found only itself stays ready.
+		// A failed dial reveals no other node. A node that had concluded that it is the only one keeps that finding,
+		// and stays ready.
 		keepsSelf := o.Node == "" && a.at.self && wasOnlyNode
 		a.at.self = o.Self || keepsSelf
 	}
 
-	// An alias is an address that differs from the one which its node advertises. It may be that of a load balancer, so
-	// it is dialed repeatedly to find the other nodes behind it.
+	// An alias is an address that differs from the one that its node advertises. It may belong to a load balancer, so
+	// it is sampled: dialed repeatedly, to find the other nodes behind it.
 	alias := o.Self && a.Addr != m.cfg.Addr
 	if o.Err == nil && o.Rec != nil {
 		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}

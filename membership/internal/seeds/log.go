@@ -53,16 +53,17 @@ func (s *seeker) logOwnAlias() {
 	}
 }
 
-// logResult logs the outcome of an attempt.
+// logResult logs the outcome of an attempt to join through a seed. A rejection is a warning only if trackRejection
+// finds that it has lasted.
 func (s *seeker) logResult(ctx context.Context, r seedResult) {
 	alone := s.node.Alone()
 	warn := s.trackRejection(r, alone)
 	if warn {
-		s.warned.Store(true)
+		s.warned.Store(true) // the node then omits its general warning that it has not joined
 	}
 
 	switch err := r.err; {
-	case errors.Is(err, ErrKnown):
+	case errors.Is(err, ErrKnown): // a live member was not met again
 	case errors.Is(err, transport.ErrSelf):
 		s.log.Debug("seed leads to this node", "addr", r.Addr)
 	case errors.Is(err, effect.ErrStray):
@@ -89,9 +90,10 @@ func (s *seeker) logResult(ctx context.Context, r seedResult) {
 	}
 }
 
-// trackRejection records whether an attempt was rejected, and reports whether a warning is due:
-// its address has done that for too long to be explained by a restart, and none was logged recently.
+// trackRejection records whether an attempt was rejected, and reports whether a warning is due. A warning is due if the
+// address has rejected this node for longer than a restart would explain, and no warning about it was logged recently.
 func (s *seeker) trackRejection(r seedResult, alone bool) bool {
+	// Any outcome other than these three kinds of rejection ends the address's series.
 	inHandshake := errors.Is(r.err, transport.ErrRefused) || errors.As(r.err, new(*transport.StatusError))
 	inMeeting := errors.Is(r.err, effect.ErrOtherRing) || errors.Is(r.err, effect.ErrFull) || errors.Is(r.err, effect.ErrOut)
 	separate := errors.Is(r.err, effect.ErrRemoved) && !alone // two clusters may serve the same keys

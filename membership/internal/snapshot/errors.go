@@ -48,7 +48,7 @@ func full(err error) bool {
 		runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull))
 }
 
-// failed returns the Error of an operation.
+// failed returns the Error for a failed operation op on path, with advice that suits the cause.
 func failed(op, path string, err error) *Error {
 	var p *fs.PathError
 	var l *os.LinkError

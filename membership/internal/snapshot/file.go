@@ -60,6 +60,7 @@ func AppendFile(dst []byte, version uint32, seq uint64, state []byte) []byte {
 // [DamageError] or a [VersionError]; seq is then valid if the header is intact, and 0
 // otherwise.
 func ParseFile(file []byte) (seq uint64, state []byte, err error) {
+	// Check the header, whose offsets the table above gives. A file that is a prefix of the magic counts as truncated.
 	if n := common(file, magic); n < len(magic) && n < len(file) {
 		return 0, nil, &DamageError{int64(n), "not a node state file"}
 	}
@@ -73,6 +74,8 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	if v := binary.BigEndian.Uint32(file[8:]); v == 0 || v > Version {
 		return seq, nil, &VersionError{v}
 	}
+
+	// Check the state against the length and the checksum in the header.
 	state = file[headerLen:]
 	switch want := binary.BigEndian.Uint64(file[20:]); {
 	case uint64(len(state)) < want:

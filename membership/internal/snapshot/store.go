@@ -54,8 +54,9 @@ func Open(dir string, disk Disk) (*Store, Found, error) {
 	s.lock = lock
 
 	found, err := s.load()
-	// A power failure during a rename can leave one file with both names. Remove the temporary
-	// name, or the next Save would overwrite that state.
+
+	// A power failure during a rename can leave one file under both its temporary and its final name. Remove the
+	// temporary name, or the next Save would overwrite that state.
 	if err == nil {
 		err = s.remove(s.path(freshName))
 	}
@@ -167,9 +168,12 @@ func (s *Store) load() (Found, error) {
 		if err == nil {
 			c.seq, c.state, err = ParseFile(data)
 		}
+
+		// A missing or damaged file is tolerated. One that cannot be read, or has an unknown version, is an error: it
+		// may be intact, and hold the newest state.
 		var version *VersionError
 		if unread || errors.As(err, &version) {
-			return Found{}, failed("read", c.path, err) // the file may be intact, and the newest
+			return Found{}, failed("read", c.path, err)
 		}
 		c.err = err
 		files[i] = c
@@ -181,7 +185,7 @@ func (s *Store) load() (Found, error) {
 	}
 	best, other := files[s.at], files[1-s.at]
 	if best.err != nil {
-		return Found{}, nothing(best, other)
+		return Found{}, nothing(best, other) // nil if neither file exists
 	}
 	s.seq = best.seq
 	return Found{State: best.state, Seq: best.seq, Warning: checkOther(best, other)}, nil

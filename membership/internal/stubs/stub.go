@@ -50,7 +50,7 @@ func (s *stub) serve() error {
 	return errors.Join(gossipErr, benchErr)
 }
 
-// handleGossip answers as a member does whose tables equal those of the sender.
+// handleGossip answers a gossip message as if the stub were a member with the same tables as the sender.
 func (s *stub) handleGossip(ctx context.Context, from genserver.From, body []byte) (struct{}, error) {
 	m, err := codec.ParseMessage(body)
 	if err != nil {
@@ -60,15 +60,17 @@ func (s *stub) handleGossip(ctx context.Context, from genserver.From, body []byt
 	var reply message.Message
 	switch m := m.(type) {
 	case *message.Hello:
+		// Echo the sender's ring and digest, so that it starts no anti-entropy.
 		reply = &message.Hello{Ring: m.Ring, Self: s.entry, Rec: s.rec, Digest: m.Digest, Roster: m.Roster, Features: m.Features}
 	case *message.Probe:
 		if ping, ok := m.Body.(*liveness.Ping); ok {
 			reply = &message.Probe{Body: &liveness.Ack{Seq: ping.Seq, Round: ping.Round}}
 		}
 	case *message.Welcome, *message.Got:
+		// These answer the stub's own requests. A reply may be dropped, because the request is repeated.
 		select {
 		case s.replies <- m:
-		default: // the request is repeated
+		default:
 		}
 	}
 

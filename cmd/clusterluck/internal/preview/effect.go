@@ -21,25 +21,36 @@ type Effect struct {
 	UnavailableStores []string
 }
 
-// OnReplicas returns the effect of x on a ring whose layout records the given number of copies. A store has only the
-// members that run it, and every new one.
+// OnReplicas returns the effect of the changes x on the replicas of keys. copies is the replication factor that the
+// ring's layout records, which applies only if no store has its own.
+//
+// A store does not use the whole ring. It has the members that run it, and every node that x inserts is assumed to run
+// it too.
 func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, members []membership.Member) (e Effect, err error) {
 	removed := func(m membership.Member) bool { return slices.Contains(x.Remove, m.ID) }
+
+	// A store whose nodes are all down cannot report. Note each such store from which x removes a node.
 	announcers := Announcers(members)
 	for _, name := range Unavailable(members, stores) {
-		copies = 0 // the store's own factor is unknown, and that of the layout would mislead
+
+		// The store's replication factor is unknown, and the layout's would mislead. 0 means that none is known.
+		copies = 0
 		if slices.ContainsFunc(announcers[name], removed) {
 			e.UnavailableStores = append(e.UnavailableStores, name)
 		}
 	}
 
-	// Every store is checked for the dangers of a removal. The replicas are shown for the one with the most copies.
+	// Check every store for the dangers of a removal. Replicas describes only the store with the most copies: shown is
+	// its ring, rule is its placement rule, and most is its number of copies. Without a store, shown is the whole ring.
 	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
 		if s.Copies == 0 {
 			continue
 		}
+
+		// before is the store's part of the ring. x.within(before, ring) omits the changes to members outside that
+		// part.
 		before, err := subring(ring, slices.Concat(s.Nodes, s.NextNodes, s.Runners))
 		if err != nil {
 			return e, err
@@ -79,7 +90,8 @@ func (x Changes) within(part, ring *hashring.Snapshot) Changes {
 	return x
 }
 
-// addRemoval adds the dangers of x for a store whose members form the ring before.
+// addRemoval adds the dangers of the removals in x for the store s to e. before is the ring of the store's members, and
+// down lists the members that are not running.
 func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down []string) error {
 	if len(x.Remove) == 0 {
 		return nil
@@ -90,7 +102,7 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 	}
 	e.MissingNodes = max(e.MissingNodes, s.copies()-after.Len())
 
-	// The keys are where they were before any handoff in progress.
+	// Until a handoff in progress ends, the keys are on the store's old nodes, s.Nodes.
 	holders, err := subring(before, s.Nodes)
 	if err != nil || holders.Len() == 0 {
 		return err
@@ -100,7 +112,8 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 		return err
 	}
 
-	// Add up the ranges that lack a running majority, and lose for good a replica that might have restored it.
+	// Add up the ranges of keys that have no running majority, and from which x removes a replica that is down. The
+	// return of that replica might have restored the majority.
 	share := 0.0
 	for r, replicas := range ranges {
 		running, abandoned := 0, false
