@@ -36,7 +36,6 @@ func (s *Store) update(ctx context.Context, f func(*transaction) error) error {
 
 // begin waits for the write lock until ctx ends.
 func (s *Store) begin(ctx context.Context) (*transaction, error) {
-	// The turnstile makes the writers of this store take turns.
 	if err := s.turns.enter(ctx); err != nil {
 		return nil, err
 	}

@@ -94,9 +94,9 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 	return 2*int(side.Live) > census.Voters && census.Settles
 }
 
-// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. The verdict is Contest if it
-// does, and Accept if not. It is Ignore if the decision needs the entry of a common ring ID, and the invitation lacks
-// that entry.
+// ContestInvitation decides whether to contest a Meet or Welcome, as one from the other side of a fork. The verdict is
+// normally Contest or Accept. It is Ignore if the decision needs the entry of a common ring ID, and the invitation
+// lacks that entry.
 func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
 	switch {

@@ -55,7 +55,7 @@ func (d *Detector) Broke(now time.Time, node string, hard bool, out *Output) {
 }
 
 // Unreachable reports that a dial failed. refused means that the node's host refused the connection. A refusal is hard
-// evidence of a crash if the last link broke hard, that is, without a graceful close.
+// evidence of a crash if the last link broke hard, that is, with an abrupt EOF or a reset.
 func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Output) {
 	d.wake(now)
 	p := d.peers.byNode[node]

@@ -113,8 +113,8 @@ func (d *Detector) try(p *probe, out *Output) {
 	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
 	p.pings++
 
-	// Schedule the next try. The helpers are asked only in the second and third quarters of the probe, because later
-	// replies would miss its end.
+	// Schedule the next try. The helpers are asked only in the second and third quarters of a Period after the
+	// probe began, because later replies could miss its end.
 	switch {
 	case p.pings == 1:
 		p.due = d.now + d.timeout(peer)
@@ -273,7 +273,7 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	p := d.probes[i]
 	d.probes = slices.Delete(d.probes, i, i+1)
 
-	// A completed probe improves the local health. m.Reach tells whether the sender can reach this member.
+	// A completed probe improves the local health. m.Reach tells whether the probed node can reach this member.
 	d.heal()
 	d.noteReach(m.Reach)
 

@@ -22,12 +22,10 @@ const (
 func (s *Storage) replay(ctx context.Context) error {
 	s.tables.Store(new(tables))
 
-	// This run numbers its frames from a random start, so that they cannot be mistaken for those of another run.
-	var random [8]byte
-	rand.Read(random[:])
-
 	// This run numbers its frames from a random start, so that they cannot be mistaken for those of another run. Bit 62
 	// keeps the number far from 0, and bit 63 stays free for hasLogs.
+	var random [8]byte
+	rand.Read(random[:])
 	s.last = 1<<62 | binary.BigEndian.Uint64(random[:])>>2 // see maxFrames
 
 	// The file's sequence is the number of the last frame that it includes. Only later frames are needed.
@@ -74,7 +72,7 @@ func (s *Storage) replay(ctx context.Context) error {
 	s.foldAll(ctx)
 
 	// The first batch of each run goes straight into the file, whose sequence then belongs to this run.
-	s.logging = false // the first batch of each run is direct
+	s.logging = false
 	return ctx.Err()
 }
 

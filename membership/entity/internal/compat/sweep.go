@@ -64,8 +64,9 @@ func (a leaseAdapter) NewFinder() queue.Finder {
 	}
 }
 
-// Find implements [queue.Finder]. It reads one page if a read is due, and then offers the kept rows to the host. The
-// argument polled makes a read due at once. Progress.Next tells the caller when to call again.
+// Find implements [queue.Finder]. Unless the host is full, it reads one page if a read is due and the sweep has room,
+// and then offers the kept rows to the host. The argument polled makes a read due at once. Progress.Next tells the
+// caller when to call again.
 func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Progress, error) {
 	if d.Enqueued {
 		s.Wake()

@@ -2,9 +2,9 @@ package disk
 
 // This file has the marks by which a disk is found to be restored from a backup. Package witness explains them (rule 14).
 //
-// A mark is the number of a disk's last commit. Each node remembers the latest mark that it has seen of each disk. A
-// disk whose own number is lower than a remembered mark has gone back in time. An epoch is the time between two
-// accepted losses, each of which clears all marks.
+// A mark names one run of a disk, with the first and the last commit number of that run. Each node remembers the latest
+// mark that it has seen of each disk. A disk has gone back in time if a mark of another run exceeds the start of its
+// current run. An epoch is the time between two accepted losses, each of which clears all marks.
 
 import (
 	"maps"

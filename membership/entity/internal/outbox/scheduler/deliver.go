@@ -218,7 +218,7 @@ func (s *Scheduler) deleteRow(ctx context.Context, id string) error {
 // or it would remove it twice.
 func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
-	released := t.lane == nil // a lane holds the tasks of one key
+	released := t.lane == nil
 	m := t.Message
 	failures := t.failures
 	m.Attempts = failures + 1
