@@ -129,12 +129,12 @@ func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 	tail, free := f.end-used, int64(stats.FreeAlloc)
 	usable := tail + free
 	if !usesSpare {
-		// A commit that adds data must leave the spare, so it may take only free pages. Deletions may already have used
-		// part of the spare, and the tail cannot grow again. As many free pages then stay unused in its place.
+		// A commit that adds data has two limits. It may take only free pages, and none of the tail. It must also leave
+		// room of the spare's size, in the tail and the free pages together. The second limit matters once deletions
+		// have used part of the tail, which cannot grow again.
 		usable = min(free, usable-spare)
 
-		// A commit of this size has failed before, because the free pages were too scattered. Do not count on those
-		// pages.
+		// If a commit of this size has failed before, the free pages were too scattered. Do not count on those pages.
 		if size >= f.failedSize {
 			usable -= f.fragments
 		}
@@ -151,7 +151,7 @@ func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 		return err
 	}
 	f.failedSize, f.fragments = size, free
-	return noRoom
+	return fmt.Errorf("%w, and a commit in the remaining room has failed: %w", noRoom, err)
 }
 
 // extendTail gives the file a tail of a size, or as much of it as the volume has room for.

@@ -1,6 +1,7 @@
 package boltstore_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -32,6 +33,14 @@ func TestFoldLimitsThePagesOfACommit(t *testing.T) {
 		if growth := open(t, dir).UsedBytes() - before; growth > keys*valueSize/5 {
 			t.Errorf("%s have enlarged a file of %d bytes by %d", name, before, growth)
 		}
+	}
+}
+
+// An operator who is told only of a full volume would not look for the failing device.
+func TestFullVolumeDoesNotHideAnotherFailure(t *testing.T) {
+	err := open(t, t.TempDir()).CommitOnBrokenFile()
+	if _, ofSystem := errors.AsType[syscall.Errno](err); !ofSystem && !errors.Is(err, os.ErrClosed) {
+		t.Errorf("got %v, want the commit's own error", err)
 	}
 }
 
