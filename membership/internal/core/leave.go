@@ -98,7 +98,9 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 		return t
 	}
 
-	// need is a majority of the ring and at least two, as far as there are other members.
+	// need is the number of acknowledgments to wait for: a majority of the ring and at least two, as far as there are
+	// other members. lonely records that all other members are down or stopped already. The leave then does not end
+	// early merely because no member can answer.
 	others := n.replica.Size - 1
 	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2)), lonely: n.absent.Len() == others}
 	if n.mesh.Sparse() {
@@ -123,7 +125,7 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 			n.live = liveness.Output{} // tickLeave sends the record instead
 			n.leave.rec = n.replica.Detector.Self()
 			n.leave.again, n.leave.until = now, now.Add(leaveTries*n.cfg.Period)
-			n.mesh.Wake(now)
+			n.mesh.Wake(now) // makes the next tick due at once
 			n.tickLeave(now, out)
 		}, out)
 	return t

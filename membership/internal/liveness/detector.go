@@ -166,12 +166,12 @@ func (d *Detector) due() instant {
 
 // Tick runs the probes and timers that are due.
 func (d *Detector) Tick(now time.Time, out *Output) {
-	d.wake(now)
-	if d.ended() {
+	d.wake(now)    // advances d.now, which skips any stall of this process
+	if d.ended() { // this member has left, or has given up its ID
 		return
 	}
 	d.tickProbes(out)
-	d.tickIndirect(out)
+	d.tickIndirect(out) // sends a Nack for each overdue ping that this member has sent for another member
 
 	// Run the timers that are due, each of which concerns one node.
 	for d.timers.next() <= d.now {
@@ -196,11 +196,11 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		if d.elapsed(d.ailed, healthFor) {
 			d.adjustHealth(-1)
 		}
-		d.checkIsolation(out)
+		d.checkIsolation(out) // pings all monitored peers if none has answered for a while
 		d.nextTurn(out)
 
-		// All members share a clock of rounds. The next turn comes at this member's offset, d.phase, within the next
-		// round.
+		// All members share a clock of rounds. d.count reads that clock, on which a round has steps units. The next
+		// turn comes at this member's offset, d.phase, within the next round.
 		intoRound := time.Duration(d.count()%steps) * d.cfg.Period / steps
 		d.turn = d.now - intoRound + d.cfg.Period + d.phase
 	}
@@ -310,7 +310,7 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	}
 
 	if p := d.peers.byNode[r.Node]; p != nil {
-		d.peers.sort(p, r.Status)
+		d.peers.sort(p, r.Status) // moves the peer to the list for its new status
 		if known && r.Status == Alive {
 			// The node has refuted the evidence against it, so that is cleared. Only a link that broke during the
 			// node's current run still counts.
@@ -325,7 +325,7 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 		return
 	}
 	if r.Status == Alive {
-		d.noteRecovery(old, r, s)
+		d.noteRecovery(old, r, s) // counts a false alarm, if the recovery shows one
 	}
 
 	// A record that differs only by a higher incarnation number is not reported.

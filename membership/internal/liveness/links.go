@@ -57,7 +57,7 @@ func (d *Detector) Broke(now time.Time, node string, hard bool, out *Output) {
 // Unreachable reports that a dial failed. refused means that the node's host refused the connection. A refusal is hard
 // evidence of a crash if the last link broke hard, that is, with an abrupt EOF or a reset.
 func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Output) {
-	d.wake(now)
+	d.wake(now) // advances d.now, which skips any stall of this process
 	p := d.peers.byNode[node]
 	if p == nil || !p.watched || p.linked || d.status(node) >= Down {
 		return

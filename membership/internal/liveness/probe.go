@@ -98,7 +98,8 @@ func (d *Detector) probe(node string, round bool, out *Output) {
 func (d *Detector) try(p *probe, out *Output) {
 	quarter := d.scaled(d.cfg.Period / 4)
 
-	// Without a link, dial and ask the helpers, once. Up sends the first ping if the dial succeeds.
+	// Without a link, dial and ask the helpers, once: p.asked is negative until then. Up sends the first ping if the
+	// dial succeeds.
 	peer := d.peers.byNode[p.node]
 	if peer == nil || !peer.linked {
 		if p.asked < 0 {
@@ -109,7 +110,8 @@ func (d *Detector) try(p *probe, out *Output) {
 		return
 	}
 
-	// The first ping has its own sequence number, so that its ack gives an unambiguous round-trip time.
+	// The first ping has its own sequence number, so that its ack gives an unambiguous round-trip time. If the node is
+	// not listed as alive, the ping carries its record, so that the node can refute it.
 	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
 	p.pings++
 
@@ -189,8 +191,8 @@ func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 		asked++
 	}
 
-	// Scan from a random peer, to spread the work. The scan is bounded, so that its cost does not grow with the
-	// cluster.
+	// d.peers.turns lists the monitored peers that are not down. Scan it from a random peer, to spread the work. The
+	// scan is bounded, so that its cost does not grow with the cluster.
 	n := len(d.peers.turns)
 	from := d.rng.IntN(max(n, 1))
 	for i := 0; i < min(n, 8*helpersMax) && asked < helpersMax; i++ {

@@ -14,14 +14,16 @@ const newcomerFor = linkDelayMax + 2
 
 // FloodLinks returns the peers to which a flood goes. A flood is gossip that every member forwards.
 //
-// In a full mesh, the result is every linked member. In a sparse mesh it is normally the neighbors and the newcomers.
-// That omits the links that calls and indirect probes have opened, of which there may be one to every member.
+// In a full mesh, the result is every linked member. In a sparse mesh it is normally the neighbors, the former
+// neighbors whose links have yet to be dropped, and the newcomers. That omits the links that calls and indirect probes
+// have opened, of which there may be one to every member.
 //
 // The neighbors include the node's successor on each of several circles that order all members. If successors is
 // positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
 // copy along each of those circles.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
-	// Count the neighbors, and how many of them are linked.
+	// Count the neighbors, which are the wanted peers, and how many of them are linked. peers.list has all peers.
+	// peers.active is the shorter list that includes the neighbors, the former neighbors and the newcomers.
 	wanted, linked := 0, 0
 	for _, p := range m.peers.active {
 		if !p.wanted() {
@@ -56,6 +58,8 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 		case successors > 0 && len(next) == successors:
 			return !slices.Contains(next, p.ID)
 		}
+
+		// A kept peer that is not wanted is a former neighbor. Its link stays open until membership is stable.
 		return !p.wanted() && !p.kept()
 	})
 }

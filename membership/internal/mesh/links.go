@@ -145,7 +145,7 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 		return
 	}
 	m.next = time.Time{}
-	m.invite(now, out)
+	m.invite(now, out) // also schedules links to nearby members that may not know yet that they are members
 	for _, p := range slices.Clone(m.peers.active) {
 		// Only a scheduled link is waiting to be opened, and only a released one to be closed.
 		if p.intent == idle || p.intent == held {
@@ -245,7 +245,7 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 		}
 	}
 
-	m.watchForeign(id)
+	m.watchForeign(id) // in a sparse mesh, nothing else would probe a member that seems to be in another ring
 	isDown := c.New.Status >= liveness.Down
 
 	// A member whose first record shows it alive may be closer than a current neighbor.

@@ -104,10 +104,12 @@ func (m *Machine) nextQueued() (Attempt, bool) {
 
 // Finish records the outcome of an attempt: where its address has led, and which addresses to dial because of that.
 func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
-	wasOnlyNode := m.isOnlyNode(now)
+	wasOnlyNode := m.isOnlyNode(now) // read first, because this attempt may change the answer
 	m.release(a)
 
-	// During the first search, remember the addresses that were tried since a member was reached.
+	// The first search, which begins when the node starts, ends early once no seed can still answer. checkSeeds decides
+	// that by m.tried: an address that is being dialed or is queued prolongs the search, unless an attempt at it has
+	// ended since a member was reached.
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
@@ -136,7 +138,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	}
 
 	// An alias is an address that differs from the one that its node advertises. It may belong to a load balancer, so
-	// it is sampled: dialed repeatedly, to find the other nodes behind it.
+	// it is sampled: dialed repeatedly, to find the other nodes behind it. An address is sampled only while it is
+	// listed, which means that the latest lookup of its seed has returned it.
 	alias := o.Self && a.Addr != m.cfg.Addr
 	if o.Err == nil && o.Rec != nil {
 		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}
