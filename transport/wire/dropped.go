@@ -31,7 +31,7 @@ func (d droppedFields) search(path string, p *plan, item []byte) {
 	major, n, rest := splitHead(item)
 
 	// Only a container has fields. A type with its own marshaler or unmarshaler may use any keys, so nothing can be
-	// said about it.
+	// said about it. p.dynamic is set whenever handlesCBOR is true, so testing it first only saves that slower call.
 	if !isContainer(major) || p.form != formKind || p.dynamic && p.handlesCBOR() {
 		return
 	}

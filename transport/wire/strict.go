@@ -32,7 +32,9 @@ func checkFit(p *plan, data []byte) (rest []byte, err error) {
 			return nil, fmt.Errorf("got %d bytes, want at most %d", n, p.typ.Len())
 		}
 		return rest[n:], nil
-	case !isContainer(major), kind == reflect.Interface, p.dynamic && p.handlesCBOR(): // nothing can have been dropped
+	case !isContainer(major), kind == reflect.Interface, p.dynamic && p.handlesCBOR():
+		// No data counts as dropped: the item has no elements, an interface takes any item, or the type defines its own
+		// CBOR. p.dynamic is set for every type of the last kind, so it only saves the slower call of handlesCBOR.
 		_, rest = splitItem(data)
 		return rest, nil
 	case p.form == formBinary, p.form == formLibrary:
@@ -74,9 +76,8 @@ func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 			return nil, within(fmt.Sprintf("[%d]", i), err)
 		}
 		return rest, nil
-	// The remaining cases concern a struct. If the struct is encoded as a map, the key selects the field, and replaces
-	// i. In an array, i is already the index of the field.
 	case !p.toArray:
+		// The type is a struct that is encoded as a map. The key selects the field, whose index replaces i.
 		var key []byte
 		var known bool
 		key, data = splitItem(data)
@@ -84,8 +85,11 @@ func checkElementFit(p *plan, i int, data []byte) (rest []byte, err error) {
 			return checkUnknownField(p, key, data)
 		}
 	case i >= len(p.fields):
+		// The type is a struct that is encoded as an array, so i is the index of the field.
 		return nil, fmt.Errorf("element %d exceeds the fields of %v", i, p.typ)
 	}
+
+	// Only a struct gets here, and i is the index of one of its fields.
 	if rest, err = checkFit(p.fields[i].plan, data); err != nil {
 		return nil, within("."+p.fields[i].name, err)
 	}

@@ -66,7 +66,7 @@ func NewSecrets(use string, accept []string, o SecretOptions) (*Secrets, error) 
 		}
 		s.list = append(s.list, parsed)
 	}
-	s.all = s.list
+	s.all = s.list // Pick may later select fewer cookies, and chooses them from s.all
 	return s, nil
 }
 
