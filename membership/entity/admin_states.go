@@ -142,6 +142,8 @@ func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([
 		}
 
 		r, err := admin.Client(a).Do(ctx, importEvent(q.States), q)
+
+		// A batch of one state that is too large fails only that item.
 		if errors.Is(err, transport.ErrTooLarge) && len(q.States) == 1 {
 			results = append(results, Imported{Err: fmt.Errorf("%w: %v", ErrStateTooLarge, err)})
 			continue

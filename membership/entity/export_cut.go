@@ -50,9 +50,12 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 		return cmp.Or(x.scanKinds(ctx, inMemory), err)
 	}
 
-	// Export the states, and then the messages.
+	// Each exported row counts as progress. The hold ends, and delivery resumes, if the export makes no progress for
+	// maxExportStall, as when nothing reads its output.
 	x.advance = c.hold.advance
 	defer func() { x.advance = nil }()
+
+	// Export the states, and then the messages.
 	for _, kind := range inMemory {
 		if err := c.scan(ctx, kind); err != nil {
 			return fmt.Errorf("kind %q: %w", kind, err)

@@ -69,6 +69,9 @@ func (j *exportJournal) update(ctx context.Context) error {
 		readers.Go(func() { pages[i], errs[i] = j.read(ctx, s) })
 	}
 	readers.Wait()
+
+	// Tell the hold, which suspends delivery during the export, that the export is making progress. A hold without
+	// progress ends.
 	if err := cmp.Or(context.Cause(ctx), j.hold.advance()); err != nil {
 		return err
 	}

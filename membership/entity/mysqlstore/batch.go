@@ -188,9 +188,10 @@ func (b *batch) writeStates(now int64) error {
 	for _, w := range b.writes {
 		w.Version = w.Old + 1
 
-		// A purge forgets the version of a deleted key, so a new row starts at the current time instead of 1.
+		// A purge forgets the version of a deleted key, so a new row starts at the current time instead of 1. A write
+		// by Swap, which serves the kinds without handlers, still starts at 1, and leaves the metadata as it is.
 		if w.Old == 0 && !w.Swap {
-			w.Version = uint64(max(1, now)) // keeps versions growing across a purge
+			w.Version = uint64(max(1, now))
 		}
 		r := entity.StoredRecord{Kind: w.Kind, Key: w.Key, State: w.State, Meta: w.Meta, Version: w.Version}
 		if len(w.State) == 0 && !w.Swap {

@@ -25,14 +25,14 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	statement, args := sh.loneStatement(writes)
 	var changed int // a row that matches always changes
 	err := session.Run(c.ctx, func() (err error) {
-		changed, err = c.exec(c.bound(statement), args...)
+		changed, err = c.exec(c.bound(statement), args...) // bound limits the statement's wait for locks
 		return err
 	})
 
 	// The statement changes all rows or none. The last argument of Fail tells whether it certainly had no effect.
 	switch {
 	case err == nil && changed == len(writes):
-		sh.lastLone.Store(new(time.Now()))
+		sh.lastLone.Store(new(time.Now())) // a write that follows soon uses a simpler statement
 		for _, w := range writes {
 			w.Version = w.Old + 1
 		}

@@ -124,7 +124,9 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 		}
 	}
 
-	// A lease ends at one of a few times, so the statement reads only those narrow ranges of the index.
+	// No index has the status. Instead, the microseconds of a lease's due time hold a mark, which is nearly the same in
+	// every second. So the statement reads one narrow range of the index for each second, and skips the other rows that
+	// are due in that time.
 	args = append(args, scopeArgs...)
 	args = append(args, now, now+q.Within.Microseconds())
 	var ends []string
@@ -137,6 +139,8 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 		return leased, args
 	}
 
+	// A new message starts without a lease, because its sender passes it straight to the key's host. Its row is not due
+	// until store.SendDelay after its commit, and it may be running during that time.
 	unleased := `SELECT ` + headerColumns + c.fromQueue("by_age", scope+` AND alarm = 0 AND created BETWEEN ? AND ? AND due > ? AND attempts = 0`)
 	args = append(args, scopeArgs...)
 	args = append(args, now-store.SendDelay.Microseconds(), now, now)

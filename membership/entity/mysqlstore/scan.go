@@ -123,11 +123,14 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 	statement := `SELECT id, ` + w.size + ` FROM ` + w.table.name + ` ` + source + ` id > ?` + sh.within(w.table) + ` ORDER BY id LIMIT ?`
 	args = append(args, blob(after), limit)
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.size) }
+
+	// The function current makes the read fail on a replica.
 	rows, err := sh.read(ctx, current(func(c conn) ([]row, error) { return c.query(scan, statement, args...) }))
 	if err != nil {
-		return nil, nil, "", sh.blame(err)
+		return nil, nil, "", sh.blame(err) // adds the name of the shard
 	}
 
+	// Cut the page at its limit of bytes. A row that is not wanted has a NULL size, and only advances the cursor.
 	page := sqlbase.Prefix(rows, limit, sqlbase.PageBytes, func(r row) int { return r.size.V })
 	for _, r := range page {
 		if r.size.Valid {

@@ -17,7 +17,7 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	if !stalled && sh.sendLone(session, writes) {
 		return
 	}
-	writes = sh.refuseUndeliverable(writes)
+	writes = sh.refuseUndeliverable(writes) // fails the writes that send a message to a shard which is down
 	if len(writes) == 0 {
 		return
 	}
@@ -38,6 +38,7 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	case errors.As(err, new(commitError)): // the commit may have taken effect
 		sh.db.Fail(b.writes, err, false)
 	case errors.Is(err, entity.ErrDocument):
+		// The table has rejected a document. Repeat the writes of the rejected ones alone, so that only they fail.
 		sqlbase.Isolate(b.writes, err, func(w *sqlbase.Write) bool { return b.rejected[string(w.ID[:])] })
 	case ctx.Err() != nil: // the deadline is not the caller's
 		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), true)

@@ -56,6 +56,7 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 		return err
 	}
 
+	// Create the objects if one is missing. Otherwise only replace an earlier revision of the function.
 	script := strings.ReplaceAll(documentsSQL, defaultTable, t.name)
 	if complete {
 		err = t.revise(ctx, s.pool, documentsFunction, documentsRevision, script)
@@ -66,6 +67,8 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 		return err
 	}
 
+	// After a rename or a restore of the schema, the function may still name other tables, so point it at this store's.
+	// Then refuse a table that a crash would empty.
 	if err := t.rebind(ctx, s.pool, documentsFunction); err != nil {
 		return err
 	}

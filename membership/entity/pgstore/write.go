@@ -56,6 +56,7 @@ func commitStatement(t table, intended string, parts commitParts) string {
 		return "$" + strconv.Itoa(params)
 	}
 
+	// Each requireBound fails the statement if a restore has replaced that function since the store was opened.
 	commit := fill(`SELECT * FROM {commit}($1, {rows}, $6::text::json, $7::text::json, $8::text::json, $9::text::json)
 		WHERE `+intended) + ` AND ` + t.requireBound("_commit_v1")
 	if parts&withDocuments != 0 {
@@ -123,6 +124,7 @@ func (s *statements) commit(conn *sql.Conn, batch []*sqlbase.Write, stalled bool
 	r := newRows(batch)
 	var lists commitLists
 	for i, w := range batch {
+		// A Swap leaves the stored metadata as it is, which keepMeta signals in place of a length.
 		if w.Swap {
 			r.add(w, keepMeta)
 		} else {
@@ -162,6 +164,7 @@ type commitLists struct {
 
 // add appends the changes of w, which is write n of its batch.
 func (l *commitLists) add(n int, w *sqlbase.Write) {
+	// Fresh lists the keys that must have no row yet. With omit, the function checks that, but creates no row.
 	switch {
 	case w.OmitRecord:
 		l.fresh.add(n, w.Kind, w.Key, `,"omit":true`)

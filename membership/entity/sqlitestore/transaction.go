@@ -36,6 +36,8 @@ func (s *Store) update(ctx context.Context, f func(*transaction) error) error {
 
 // begin waits for the write lock until ctx ends.
 func (s *Store) begin(ctx context.Context) (*transaction, error) {
+	// SQLite has no queue for its write lock, so the turnstile admits this store's transactions one at a time, in
+	// order.
 	if err := s.turns.enter(ctx); err != nil {
 		return nil, err
 	}
@@ -46,7 +48,7 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err
 		}
-		tx.restore, err = useMemoryTemp(tx.conn)
+		tx.restore, err = useMemoryTemp(tx.conn) // a container may have no writable temporary directory
 		if err == nil {
 			err = s.lock(ctx, tx.conn)
 		}
@@ -94,7 +96,7 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	attempt := func() error {
 		_, err := conn.ExecContext(ctx, `BEGIN IMMEDIATE`)
 		if err != nil && locked(err) {
-			s.turns.refused()
+			s.turns.refused() // tells the turnstile that another connection competes for the lock
 		}
 		return err
 	}

@@ -45,6 +45,8 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 	switch err := tx.commit(); {
 	case err == nil:
 	case deferredViolation(err) && slices.ContainsFunc(batch, setsDocument):
+		// A deferred constraint has rejected a row that a trigger has written. Repeat each write that has a document
+		// alone, so that only the rejected ones fail.
 		sqlbase.Isolate(batch, sqlbase.Rejected(err), setsDocument)
 	default:
 		// The outcome is unknown: the write-ahead log may hold the transaction although the commit failed.
@@ -80,6 +82,8 @@ func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version 
 		}
 	}
 
+	// A deleted key keeps its row, with the time of the deletion for Purge. A write by Swap, which serves the kinds
+	// without handlers, records no such time, and leaves the metadata as it is.
 	var deleted any
 	if len(w.State) == 0 && !w.Swap {
 		deleted = now
@@ -87,7 +91,7 @@ func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version 
 	var written bool
 	version = w.Old + 1
 	switch {
-	case w.OmitRecord:
+	case w.OmitRecord: // the key must have no row, and gets none
 		written, err = tx.test(s.sql.absent, kind, key)
 	case w.Old == 0:
 		if !w.Swap {

@@ -25,8 +25,12 @@ type contention struct {
 // prepareRun makes the state as current as the handler of a.run needs, and reports whether it has loaded the state.
 //
 // Separated replicas are instances that share the store but cannot reach each other, so each serves every key. A
-// delivery is the run of a message or an alarm. The epoch changes whenever another host may have written this host's
-// keys.
+// delivery is the run of a message or an alarm. A stored delivery has a lease on its row, which makes the other
+// replicas leave its key alone. The epoch changes whenever another host may have written this host's keys.
+//
+// The first of these cases applies. Among separated replicas, a message without a lease waits for the leases of the
+// others. A delivery in a new epoch loads the state again. Among separated replicas, a call that may write waits for
+// the leases too. Any other run loads the state only if its handler needs a fresher one.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
 	// A message that was sent in memory mode has no row in the store, and so no lease.
 	fromMemory := a.run.Invocation.Message != "" && a.run.Invocation.Store == ""
@@ -39,7 +43,7 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	}
 
 	epoch, separated := a.pool.config.Tasks.Contention()
-	if separated && fromMemory { // it has no lease, so it must yield to the jobs that have one
+	if separated && fromMemory { // it has no lease, so it must yield to the deliveries that have one
 		return a.prepareUpdate(ctx, commit.Latest)
 	}
 	if a.run.Delivery && a.contention.epoch != epoch {
@@ -60,7 +64,10 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	}
 
 	loaded, err = a.prepare(ctx, need)
-	if err == nil && loaded && !separated { // the next delivery need not load the state again
+
+	// Record the epoch, so that the next delivery need not load the state again. Among separated replicas, that would
+	// also skip fenceUpdates, so only prepareDelivery records it there.
+	if err == nil && loaded && !separated {
 		a.contention.epoch = epoch
 	}
 	return loaded, err
@@ -119,7 +126,7 @@ func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (
 	tasks, c := a.pool.config.Tasks, &a.contention
 	if c.slow {
 		// The previous call was slow, so it is likely to lose its commit to another replica. An update that built on
-		// its uncommitted state would fail too, and would then have to wait behind the key's next job.
+		// its uncommitted state would fail too, and would then have to wait behind the key's next message or alarm.
 		need = commit.Latest
 	}
 	if c.refused {

@@ -103,7 +103,8 @@ func (e *erasure) attempt(ctx context.Context) error {
 	}
 	e.existed = true
 
-	// The next record has no state and no alarms, and its document is deleted if it had one.
+	// The next record has no state and no alarms. Advance clears each alarm through a zero time. The key's document,
+	// which is the JSON form of its state, is deleted if it had one.
 	next := old
 	next.State = nil
 	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})

@@ -54,6 +54,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		if len(old.State) > 0 {
 			count++
 		}
+
+		// Write a record without a state and without a document, which is the JSON form of a state.
 		next := h.successor(key, old, nil, alarms)
 		next.Document, err = h.noDocument(ctx, key, record)
 		if err != nil {
@@ -66,7 +68,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}
 
-	// Instances that this request cannot reach may still hold the key's rows or its state.
+	// Instances that this request cannot reach may still hold the key's rows or its state. A recall, which they read
+	// from the store, makes them give up both.
 	if err == nil && hadData {
 		err = h.recall(ctx)
 	}

@@ -79,7 +79,8 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
 		return Schema{}, false, err
 	}
-	// A new instance may run another release too. Wait until it joins, proves unreachable, or expires.
+	// A new instance may run another release too. It has never been a member if the cluster has no recorded operation
+	// for it. Wait until it joins, proves unreachable, or expires.
 	neverMember := func(r membership.Replica) bool { return len(g.cluster.Why(r.ID).Operations) == 0 }
 	if g.checkReplicas(q.Kind, neverMember) != nil {
 		return Schema{}, true, fmt.Errorf("%w: a replica of the kind has not joined the ring", transport.ErrTimeout)

@@ -160,10 +160,13 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 		return ErrRevoked
 	}
 	if len(r.Messages) > 0 { // first, because only this step can fail
-		// An export that reads the key after this call has to wait for the lock, and so finds the new state.
+		// An export undoes the sends that happen while it runs, or it could contain a message without the change of
+		// state that has sent it. The export's journal therefore records the IDs of the messages, and the key's state
+		// from before its first send. An export that reads the key after beginSend has to wait for the lock, and so
+		// finds the new state.
 		s := c.mode.Journals.beginSend(c.key, r.Messages, c.recordLocked)
 		err := c.mode.Send(r.Messages, r.Delivery)
-		c.mode.Journals.endSend(s, nil)
+		c.mode.Journals.endSend(s, nil) // nil: in memory, the outcome of a send is never in doubt
 		if err != nil {
 			return err
 		}
@@ -175,11 +178,13 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 	if !r.Changed {
 		return nil
 	}
+
+	// An alarm that has run is scheduled again even if its time is the same.
 	if r.Alarm != c.committed.Alarm || r.RanAlarm {
 		setAlarm(c.mode.Alarms, c.key, r.Alarm, r.RanAlarm)
 	}
 	c.committed = r.Snapshot
-	r.SaveAlarms(&c.meta)
+	r.SaveAlarms(&c.meta) // the metadata carries the alarms when the key moves
 	return nil
 }
 

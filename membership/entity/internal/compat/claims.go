@@ -65,9 +65,9 @@ func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progre
 
 	began, limit := time.Now(), min(d.Limit, maxClaim)
 	messages, err := c.config.Client.Claim(ctx, c.config.Kind, limit)
-	c.pace.Rest(began, len(messages) > 0)
+	c.pace.Rest(began, len(messages) > 0) // the next read comes sooner if this one has found work
 	if err == nil {
-		c.spaceOut(time.Since(began))
+		c.spaceOut(time.Since(began)) // slow claims make an idle queue poll less often
 	}
 	if len(messages) == limit {
 		// Without a pause, the whole backlog of one busy key would be claimed and postponed at once.

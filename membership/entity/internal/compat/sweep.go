@@ -93,6 +93,9 @@ func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Pr
 	case len(s.headers) >= maxHeaders: // reading more is pointless until the host has room
 		p.Next = later
 	}
+
+	// An idle queue is left to the poll that all kinds share, unless its reads are so slow that they would delay that
+	// poll.
 	p.Idle = s.Idle() && len(s.headers) == 0 && !s.Slow()
 	return p, nil
 }
@@ -161,7 +164,7 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	if err != nil {
 		return err
 	}
-	s.Observe(p.floor, time.Since(began))
+	s.Observe(p.floor, time.Since(began)) // slow reads make the reads without a floor rarer
 
 	// Keep the due rows of this host. The pass skips the keys of the others.
 	due, upcoming := queue.SplitAt(rows, now)
@@ -174,7 +177,8 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 
 	// If the page is full of due rows, the pass continues with the next page.
 	if full && len(upcoming) == 0 {
-		// The pass began below the floor only for the resumed keys. Once they all have enough rows, it jumps to the
+		// The floor is the earliest Due that a read normally asks for. The pass began below it only for the resumed
+		// keys, whose rows an earlier pass has left in the store. Once they all have enough rows, it jumps to the
 		// floor.
 		if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
 			p.Query.From = p.floor
@@ -245,14 +249,14 @@ func (s *sweep) keep(row store.Row) bool {
 		s.byKey[row.Key] = slices.Insert(ids, 0, row.ID)
 	case cut || len(ids) >= limit:
 		s.left[row.Key] = policy.Earliest(row.Due, first)
-		delete(s.pass.resumed, row.Key)
+		delete(s.pass.resumed, row.Key) // the pass need not look further back for this key
 		return false
 	default:
 		s.byKey[row.Key] = append(ids, row.ID)
 	}
 
 	if len(ids) == 0 {
-		s.turns = append(s.turns, row.Key)
+		s.turns = append(s.turns, row.Key) // the key joins the round-robin order
 	}
 	s.headers[row.ID] = row
 	s.pass.found = true

@@ -189,6 +189,7 @@ func (m *Monitor) awaitSuspicion() bool {
 		m.suspected = time.Now()
 		return true
 	case <-m.store.Client.Fence.Doubts():
+		// The client suspects that it has reached another database. An audit checks the store's clock and ID.
 		m.hastenAudit()
 		return false
 	case <-audit:
@@ -234,6 +235,7 @@ func (m *Monitor) checkAvailability() {
 	began := time.Now()
 	var err error
 	if _, wrote := outcomes.TakeSuccesses(); !wrote {
+		// If the probe is slow, the arbiter asks the other hosts meanwhile whether they can write.
 		err = m.arbiter.during(func() error { return m.probe(store.ProbeWrite) })
 	}
 	if m.host.Life.Err() != nil {
@@ -259,7 +261,8 @@ func (m *Monitor) checkAvailability() {
 		m.audit() // before the arbiter can announce the host again
 	}
 
-	// The arbiter decides whether the host withdraws, which leaves its keys to other hosts.
+	// The arbiter decides whether the host withdraws, which leaves its keys to other hosts. The host is outvoted if most
+	// hosts use another store.
 	m.arbiter.review(verdict{failed: err != nil, faulty: m.fault() != nil, outvoted: m.split.standing == outvoted})
 }
 
@@ -274,7 +277,7 @@ func (m *Monitor) update(err error, began time.Time) {
 	if wasFailing == (err != nil) {
 		m.outage = err
 		m.contradicted = time.Time{}
-		m.reportFailures()
+		m.reportFailures() // logs failures outside an outage, at most once a minute
 		return
 	}
 	if m.contradicted.IsZero() {
@@ -287,8 +290,8 @@ func (m *Monitor) update(err error, began time.Time) {
 	// The contradiction has lasted long enough, so the status changes.
 	if wasFailing {
 		m.host.Log.Info("entity store has recovered", "after", m.contradicted.Sub(m.outageBegan).Round(time.Second))
-		m.failuresSeen, _ = m.store.Client.Outcomes.Failures()
-		m.nextAudit = time.Now() // another server may have taken over
+		m.failuresSeen, _ = m.store.Client.Outcomes.Failures() // the failures of the outage need no report of their own
+		m.nextAudit = time.Now()                               // another server may have taken over
 	} else {
 		m.host.Log.Error("entity store is failing", "err", err)
 		m.outageBegan = m.contradicted

@@ -155,6 +155,8 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 	// receipts of a deleted key.
 	if e := t.lookupLocked(key); e != nil && !e.tombstone() {
 		e.used = t.now()
+
+		// The key is not ready while its state is on the way to another host, or is being merged with a second state.
 		_, merging := t.holders[e].(*merge)
 		return !e.inFlight && !merging, nil
 	}
@@ -235,7 +237,7 @@ func (t *Table) deactivateLocked(e *entry) {
 // placeLocked decides what happens to an entry that is not active, queued or in flight. The entry is removed, merged
 // with other states of its key, queued for its owner, or left dormant.
 func (t *Table) placeLocked(e *entry) {
-	duplicates := t.absorbDuplicatesLocked(e)
+	duplicates := t.absorbDuplicatesLocked(e) // other states of the key that have arrived, and still need a merge
 
 	// An entry without a state is removed, unless it must stay as a tombstone, which keeps the key's receipts.
 	if e.state == "" && !t.buryLocked(e) {

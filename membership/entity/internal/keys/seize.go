@@ -56,7 +56,8 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	if !s.reserved && t.seized[s.key] { // another seizure has the key
 		return false, t.changed, nil
 	}
-	// Lift the reservation during the check, because it must block only other callers.
+	// checkLocked reports whether the host owns the key, and no other host or merge can hold its state. It refuses a
+	// reserved key, so lift this seizure's own reservation during the check.
 	delete(t.seized, s.key)
 	ready, err := t.checkLocked(s.key)
 	s.reserved = true
@@ -65,16 +66,21 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 		return false, t.changed, err
 	}
 
-	// An active entity must stop first.
+	// An active entity must stop first. Preempt denies its handler the extra time that a move would allow.
 	e := t.entries[s.key]
 	if e != nil && e.held {
 		t.deactivateLocked(e)
 		t.holders[e].Preempt()
 		return false, t.changed, nil
 	}
+
+	// Create a key that does not exist. On a standalone node its state is provisional: the node may have yet to rejoin
+	// its cluster, whose state of the key then wins the default merge.
 	if e == nil {
 		e = t.addLocked(s.key, "", t.now(), t.epoch.Alone)
 	}
+
+	// The holder takes over the state and its metadata, and returns both through release. The entry keeps no copy.
 	t.holdLocked(e, hold(e.state, e.meta))
 	e.meta = ""
 	return true, nil, nil

@@ -86,6 +86,10 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
+	// A survey is this host's round of status requests. States may have passed through a draining host between two
+	// rounds, so a new drain invalidates the survey. The host also remembers the drain, for senders that must tell it
+	// from a crash.
 	t.barrier.noteDrain(from, req.Drained)
 	if req.Drained != "" { // the caller is completing a drain
 		t.drained.note(req, time.Now())
@@ -107,7 +111,7 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 		s.Silent = t.failover.remaining()
 		return s
 	}
-	t.mode.report(&s, req, heldKeys{t, from})
+	t.mode.report(&s, req, heldKeys{t, from}) // adds whether this host holds keys that the caller owns
 	return s
 }
 

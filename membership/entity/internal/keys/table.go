@@ -150,7 +150,7 @@ func (t *Table) Apply(p *route.Placement) {
 	defer t.notifyLocked()
 
 	t.epoch.Placement = p
-	t.followFailoverLocked(old)
+	t.followFailoverLocked(old)      // starts the failover delay of members that are newly down
 	if p.Minority && !old.Minority { // a node below MinMembers must stop its entities
 		for _, e := range t.entries {
 			t.deactivateLocked(e)
@@ -171,11 +171,14 @@ func (t *Table) Apply(p *route.Placement) {
 	// Begin a new epoch, which cancels the work that depends on the old placement.
 	t.endEpoch()
 	t.epoch.Context, t.endEpoch = context.WithCancel(t.life)
+
+	// The barrier makes the keys that the host has gained wait until no other host can hold them. The record of drained
+	// hosts and the storage mode follow the placement too.
 	t.barrier.follow(old, p)
 	t.drained.prune(p, time.Now())
 	t.mode.follow(old, p)
 	if !p.Out {
-		t.losses.abandoned = 0
+		t.losses.abandoned = 0 // it counts the states discarded since the node left its cluster
 	}
 	if p.Ring != old.Ring || p.Out {
 		t.reassignLocked()

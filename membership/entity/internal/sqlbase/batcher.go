@@ -176,8 +176,9 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 		return 0, err
 	}
 
+	w.prepare() // copies the caller's slices, because the write may outlive this call
+
 	// The write has its own time limit, unless the caller's deadline is earlier.
-	w.prepare()
 	limit := max(writeTimeout, store.RaisedTimeout(ctx))
 	w.Timeout = limit
 	w.deadline = time.Now().Add(limit)
@@ -452,7 +453,8 @@ func (b *Batcher) take() []*Write {
 		}
 	}
 
-	// Another worker may now start for the remaining writes.
+	// This worker has a connection and its batch, so an earlier failure to connect no longer applies. Another worker
+	// may now start for the remaining writes.
 	b.opening, b.refusal = false, nil
 	b.dispatchLocked()
 	return batch

@@ -90,6 +90,7 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 		return err
 	}
 
+	// Plan a check that the kind has a host, and wake the hosts in this process.
 	e.Watch.enqueued(messages[0].Kind)
 	if e.Hosts == nil {
 		return nil

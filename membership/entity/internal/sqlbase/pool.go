@@ -101,7 +101,7 @@ func Use[T any](ctx context.Context, p *Pool, f func(context.Context, *sql.Conn)
 	case err == nil:
 		return result, nil
 	case ctx.Err() != nil:
-		p.callerLeft(ctx)
+		p.callerLeft(ctx) // starts a sweep if the server may be silent
 		return result, err
 	case first.Err() == nil && !p.config.Unusable(err): // the fault is that of the statement
 		return result, err
@@ -218,7 +218,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 		case err == nil:
 			return conn, nil
 		case ctx.Err() != nil:
-			p.callerLeft(ctx)
+			p.callerLeft(ctx) // starts a sweep if the server may be silent
 			return nil, noConnection(p.WithLastFailure(fmt.Errorf("%s: %w", p.obstacle(), ctx.Err())))
 		case err == errSilent:
 			// Test the other idle connections. But a nested pool that has replied recently may just be busy, and a
@@ -229,7 +229,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 			// The driver's ping may only be slow. The same limit would then destroy each connection in turn.
 			limit = min(max(2*limit, p.SilenceLimit()), maxSilence)
 		case err != errIdle:
-			p.doubted.Store(true)
+			p.doubted.Store(true) // the next write pings its connection first
 			return nil, noConnection(err)
 		}
 	}
@@ -343,7 +343,7 @@ func noConnection(err error) error { return Unavailable(fmt.Errorf("connect: %w"
 // Sweep tests the idle connections, because the fault of one connection is usually that of all. It
 // returns once they are out of circulation; each comes back when it has passed. Cause may be nil.
 func (p *Pool) Sweep(cause error) {
-	p.doubted.Store(true)
+	p.doubted.Store(true) // the next write pings its connection first
 	if cause != nil {
 		p.failure.Store(&cause)
 	}
@@ -354,7 +354,7 @@ func (p *Pool) Sweep(cause error) {
 	if time.Since(p.swept) < sweepInterval {
 		return
 	}
-	p.sweeps.Add(1)
+	p.sweeps.Add(1) // tells the users of the pool that later connections may lead to another server
 
 	// No connection is released before all are taken. Otherwise it could be taken twice, and another would stay
 	// untested.
@@ -407,7 +407,7 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 		p.config.Discard(conn)
 		return
 	}
-	p.patience.observe(time.Since(began))
+	p.patience.observe(time.Since(began)) // adapts SilenceLimit to the server's speed
 	p.Release(conn)
 }
 

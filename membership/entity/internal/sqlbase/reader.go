@@ -87,7 +87,7 @@ func (r *Reader) Read(ctx context.Context, kind, key string) (entity.Record, err
 // read reads one row. If other reads are in flight, it joins a batch of them.
 func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 	b, position := r.join(id)
-	if b == nil {
+	if b == nil { // no batch is needed
 		defer r.landed()
 		return r.readAlone(ctx, id)
 	}
@@ -105,6 +105,7 @@ func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 		case slots <- struct{}{}:
 			return r.readInSlot(ctx, &permit{held: []semaphore{r.db.slots.all}}, id)
 		case <-b.done:
+			// The read gets its own statement if the batch has failed, or has left its row out.
 			if b.results != nil && !b.results[position].Omitted && ctx.Err() == nil {
 				return b.results[position].Record, nil
 			}
@@ -178,8 +179,8 @@ func (r *Reader) send(b *readBatch, wait time.Duration) {
 	defer cancel()
 
 	p, err := r.db.acquire(ctx, r.db.slots.all)
-	r.seal(b)
-	defer r.landed()
+	r.seal(b)        // the batch accepts no further read
+	defer r.landed() // records that the statement is no longer in flight
 	if err != nil {
 		close(b.done)
 		return

@@ -66,7 +66,7 @@ func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	c.Outcomes.sent()
+	c.Outcomes.sent() // starts the timer that detects a silent store
 	r, err := fetch(c.backend, ctx, key)
 	if err == nil {
 		c.Outcomes.readSucceeded()
@@ -78,7 +78,7 @@ func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend
 	case ctx.Err() == context.Canceled:
 	case ctx.Err() != nil && timeout < c.timeout: // the caller's deadline may be too short for any store
 		err = describeLimit(ctx, err, timeout, "the caller's deadline")
-		c.Outcomes.suspect()
+		c.Outcomes.suspect() // asks for a probe, without counting a failure
 	default:
 		err = describe(ctx, err, timeout)
 		c.Outcomes.fail(err)
@@ -104,7 +104,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 
 	// The fence may check, concurrently with the write, that the client still uses the right database.
 	checked := c.Fence.beginWrite()
-	c.Outcomes.sent()
+	c.Outcomes.sent() // starts the timer that detects a silent store
 	version, err = c.backend.Commit(ctx, w)
 	switch {
 	case err == nil:
@@ -119,6 +119,8 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 		return 0, protocol.ErrConflict
 	case errors.Is(err, protocol.ErrDocument): // the fault of one key, in a store that works
 		c.Outcomes.replied()
+
+		// The store's error may already begin with the text of ErrDocument, which must appear only once.
 		return 0, fmt.Errorf("%w: %s", protocol.ErrDocument, strings.Replace(err.Error(), protocol.ErrDocument.Error()+": ", "", 1))
 	}
 

@@ -206,7 +206,7 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	}
 	if d.alarm != nil {
 		x.returnAlarm(d)
-		x.Schedule.Wake()
+		x.Schedule.Wake() // Run may now have room for another alarm
 	}
 }
 

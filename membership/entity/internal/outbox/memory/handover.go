@@ -41,6 +41,9 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes {
 			continue
 		}
+
+		// Doubt tells the next host of an attempt that may have run, so that it does not repeat the effect. A message
+		// that cannot be detached safely stays here.
 		var ok bool
 		if m.Doubt, ok = d.Progress.Detach(); ok {
 			parcel = append(parcel, m)

@@ -225,6 +225,9 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 		err = nil
 	}
 	x.finishLocked(d, took, err)
+
+	// The message ends if it was dropped, if the host has closed, or if it is given up. Progress.Lost reports that it
+	// may have taken effect, and must not be repeated.
 	ended := d.Dropped || x.Life.Err() != nil
 	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
 	lost := blocking || d.Progress.Lost()
@@ -235,7 +238,9 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	} else {
 		x.postponeLocked(d)
 	}
-	attempt := d.Message                             // a copy, because the next attempt may change it once the lock is released
+
+	// Copy the message for the log, because the next attempt may change it once the lock is released.
+	attempt := d.Message
 	parked, row := d.Parked && !wasParked, d.Message // parked: it has only now been left for an operator
 	row.Attempts = d.Backoff.Failures
 	x.mu.Unlock()

@@ -74,7 +74,8 @@ func (r Room) free(l Load) (keys, reserve int) {
 		return 0, 0
 	}
 
-	// If MaxDeliveries is enforced, the reserve is the number of rows that the slots will finish within the horizon.
+	// Enforced means that MaxDeliveries limits the running handlers. The reserve is then the number of rows that the
+	// slots will finish within the horizon. Places is the number of keys that may run or wait for a slot.
 	keys = r.MaxDeliveries - l.Keys
 	if r.Enforced {
 		if l.Run > 0 {

@@ -156,10 +156,12 @@ func (r *round) read(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.ready.Observe(r.lap.from, time.Since(began))
+	r.ready.Observe(r.lap.from, time.Since(began)) // slow reads make the reads without a floor rarer
 	if r.lap.began.IsZero() {
 		r.lap.began = now
 	}
+
+	// The floor must not rise after a lap that has seen or skipped a row; see endLap.
 	if len(rows)+len(skipped) > 0 {
 		r.lap.occupied = true
 	}
@@ -172,7 +174,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.paged = true
 		r.cursor = rows[offered].Pos
 	case len(rows) == d.Limit: // the page is full
-		r.survey.notePage(rows)
+		r.survey.notePage(rows) // many pages that end within one key's rows start a survey of the other keys
 		r.lap.paged = true
 		r.cursor = rows[len(rows)-1].Pos + 1
 	case len(arcs) < len(rest): // the read has covered only the first arcs
@@ -181,6 +183,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.endLap()
 	}
 
+	// Make the stale rows scheduled again, and read the scheduled rows soon, to learn when they are due.
 	if len(stale) > 0 {
 		r.scheduled.Hurry()
 		_, err = r.table.Change(ctx, stale)
@@ -246,7 +249,7 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.scheduled.Observe(q.From, time.Since(began))
+	r.scheduled.Observe(q.From, time.Since(began)) // slow reads make the reads without a floor rarer
 
 	// The floor may rise to shortly before now, except after a read from the newest end, which has not seen the oldest
 	// rows. Sort lowers it again for each due row.
@@ -257,6 +260,9 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit
 	changes, own := r.sort(due, now, full || r.burst, d) // own: a due row belongs to this host
+
+	// Plan the next read. It comes sooner if this one has found work, and at the latest when the host's next row is
+	// due.
 	r.scheduled.Rest(began, own || full)
 	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
 
@@ -264,8 +270,8 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if len(changes) > 0 {
 		promoted, err = r.table.Change(ctx, changes)
 		r.readAgain()
-		r.lap.occupied = true // the floor must stay below these rows
-		r.ready.pause = workPause
+		r.lap.occupied = true     // the floor must stay below these rows
+		r.ready.pause = workPause // read the ready rows at short intervals for a while
 	}
 	if r.burst && !full { // the page has not looked ahead
 		r.scheduled.Hurry()

@@ -96,7 +96,7 @@ func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, er
 		if err != nil {
 			return b, err
 		}
-		next = p.client.Correct(next)
+		next = p.client.Correct(next) // removes the lateness that only a store with a fast clock sees
 		b.Messages = max(b.Messages, next.Messages)
 		b.LateAlarms = max(b.LateAlarms, next.LateAlarms)
 		b.OldestMessage = max(b.OldestMessage, next.OldestMessage)

@@ -96,6 +96,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	if began.Before(s.retryAt) {
 		return Progress{Next: s.retryAt}, nil
 	}
+
+	// Before the first read, find out whether the store's table has the columns that reads by position need.
 	if q.checked.Load() == nil {
 		_ = q.checkSchema(life) // the read reports a store that fails
 	}

@@ -71,7 +71,7 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.ready.Observe(s.from, time.Since(began))
+	r.ready.Observe(s.from, time.Since(began)) // slow reads make the reads without a floor rarer
 
 	// If the host has become full, the next read begins at the first refused row.
 	offered, _ := r.offer(decode(rows), now, d) // the cursor removes the stale positions
@@ -80,6 +80,8 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 		s.rest = remainingArcs(s.rest, rows[offered].Pos, nil)
 		return nil
 	}
+
+	// An arc that has filled its part of the page may hold further keys, so its remainder is read again.
 	s.rest = append(unreadArcs(arcs, rows, surveyDepth), s.rest[len(arcs):]...)
 	if len(s.rest) == 0 {
 		s.pause()

@@ -123,6 +123,7 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			return
 		}
 
+		// If the entity is running a call, the task may wait for long, so another key gets its slot meanwhile.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}
@@ -223,13 +224,17 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	failures := t.failures
 	m.Attempts = failures + 1
 	if !released {
-		err = s.conflicts.note(t, err, time.Now())
+		err = s.conflicts.note(t, err, time.Now()) // repeated conflicts become an error that is logged and backs off
 	}
 	s.mu.Unlock()
 	if released || err != nil && s.config.Life.Err() != nil { // Run releases the task
 		return
 	}
+
+	// Record the error for the operator's listings. If the row is blocked, BlockedReturn tells when to expect it again.
 	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
+
+	// This verdict only chooses the log message. The row's next state is decided below, by endingLocked.
 	verdict := policy.Judge(policy.Attempt{Err: err, Failures: failures, MaxAttempts: s.config.MaxAttempts, Exact: true})
 	if verdict.Status == store.StatusParked && s.config.Queue.HasLeases() {
 		s.config.Reporter.ReportFailure(&m, err) // flushReturns logs the parking
@@ -243,10 +248,10 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	if l == nil {
 		return
 	}
-	l.window.Observe(took)
+	l.window.Observe(took) // adapts the number of the key's calls that may be in flight
 	s.endRunLocked(t)
 	s.removeLocked(t)
-	s.drops.endRun(t.ID, err)
+	s.drops.endRun(t.ID, err) // an operator's drop of this alarm must not apply to a later one
 	if err != nil || early > 0 {
 		s.returnLocked(s.endingLocked(t, early, err))
 	}
@@ -259,5 +264,5 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 			}
 		}
 	}
-	s.fillLocked(l)
+	s.fillLocked(l) // starts the key's next deliveries
 }

@@ -98,9 +98,10 @@
 //     a start, and returns it after waiting 2 s for a slot.
 //
 // An instance counts as separated from its registration until it has joined the ring. The others notice a
-// newcomer within 6 s. Until then, the sole host of a kind takes no turns. If it has declared that it has
-// no network, the newcomer starts no job for those 6 s. A lease stops holding its key in the last third of
-// its 10 s, which a live holder never reaches. A dead instance therefore holds its keys for up to 8 s.
+// newcomer within 6 s. Until then, the sole host of a kind takes no turns. If that first instance has
+// declared that it has no network, the newcomer starts no job for those 6 s. A lease stops holding its key in
+// the last third of its 10 s, which a live holder never reaches. A dead instance therefore holds its keys for up
+// to 8 s.
 //
 // An erase or a drop may be unable to reach an instance that has taken one of its rows. It then recalls the
 // kind's rows: it changes the version of the record that holds the kind's pause, and returns a second

@@ -56,7 +56,9 @@ func (s *Scheduler) formLineupLocked(b *batch) bool {
 func (s *Scheduler) takeLineupLocked(b *batch) bool {
 	all, l := &s.suspects, &s.suspects.lineup
 
-	// Forget the rows that have left the lineup. Once the current group is empty, half of the rest forms the next.
+	// Forget the rows that have left the lineup. A row that has started is no longer in all.waiting, so the lookup
+	// yields the zero row, whose count of crashes differs. Once the current group is empty, half of the rest forms the
+	// next.
 	gone := func(id string) bool {
 		row := all.waiting[id]
 		return row.Crashes != lineupCrashes || !s.share.Has(row.Key)

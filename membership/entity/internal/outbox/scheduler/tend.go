@@ -66,6 +66,8 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	now, term := time.Now(), s.term()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// Forget the outdated records of rows that could not be leased, of leases whose replies were lost, and of conflicts.
 	s.misses.prune(now)
 	s.unconfirmed.prune(now)
 	s.conflicts.prune(s.byID, now)
