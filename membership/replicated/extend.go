@@ -55,6 +55,8 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 
 	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
 	l, failures := newLimit(ctx), 0
+
+	// inStore runs the function in the store's current view. It runs it again after errAgain, and if the view changes.
 	err = m.inStore(l, func(v *activeView) error {
 		// The first attempt is the cheap one. Those after a failure also repair the replicas, and delete expired
 		// values.
@@ -67,7 +69,7 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 		// returns or a deadline passes, so pause between further attempts.
 		if failures++; failures > 3 {
 			held.leave(err) // such a wait is no load, and must not keep other keys waiting
-			held = place{}
+			held = place{}  // so that the leave below does nothing
 			if !sleep(ctx, retryPause) || l.err() != nil {
 				return fmt.Errorf("%w: %w", err, l.err())
 			}
@@ -90,6 +92,7 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 // attempt reads the key, and raises its deadlines. A thorough attempt reads as Get does, which repairs the replicas and
 // deletes expired values. Any other reads the record without its values.
 func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
+	// A job counts toward the node's limits on requests and memory. begin fails if those are reached.
 	j := &job{member: x.member, key: x.key, outlines: !thorough}
 	if err := j.begin(0); err != nil {
 		return err
@@ -107,6 +110,9 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	if err != nil {
 		return err
 	}
+
+	// The deadline was computed on the caller's clock. Fail if that differs from the replicas' clocks, so that the
+	// caller can correct the deadline and send it again.
 	if err := x.clock.verify(l, x.member, v, stored); err != nil {
 		return err
 	}
@@ -117,6 +123,7 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	x.found = len(cells) > 0
 	switch {
 	case !thorough && (r.hasExpired(r.latest) || !r.agreed && !x.found):
+		// A value has expired on the latest of the replicas' clocks, or the replicas differ and no value was found.
 		// Only a thorough read can tell whether the key still has a value.
 		return errUnsettled
 	case before == 0 && (r.agreed || thorough):
@@ -259,6 +266,7 @@ func (x *extension) reconcile(l limit, v *activeView) error {
 		return err
 	}
 
+	// A dispute is a write for which two replicas have different values, which only damage can cause.
 	merged, err := mergeReplies(r)
 	if err != nil || len(merged.disputed) > 0 {
 		return err // the next read settles a dispute

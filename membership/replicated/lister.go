@@ -46,6 +46,8 @@ func (r *lister) appendNext(keys []listedKey, l limit, v *activeView) ([]listedK
 		r.enterView(l.ctx, v)
 	}
 
+	// A span is a range of keys that have the same replicas. Get the pages of a quorum for the span at which the
+	// listing stands.
 	s := v.SpanAt(views.PositionOf(r.from))
 	replies, err := r.gather(l, s)
 	if err != nil {

@@ -76,11 +76,12 @@ func findFrames(data []byte, after uint64) (frames []frame) {
 	return frames
 }
 
-// parseEntries yields the keys and values of a frame, up to the first that is invalid. That of a deletion is nil.
+// parseEntries yields the keys and values of a frame, up to the first invalid entry. The value of a deletion is nil.
 func parseEntries(data []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		for {
-			// An entry starts with two sizes. That of the value is 0 for a deletion, and otherwise its length plus 1.
+			// An entry starts with the size of its key and the size of its value. The value's size is stored as its
+			// length plus 1, so that 0 can stand for a deletion.
 			keySize, n := binary.Uvarint(data)
 			if n <= 0 || !validKeySize(keySize) {
 				return
@@ -90,6 +91,8 @@ func parseEntries(data []byte) iter.Seq2[[]byte, []byte] {
 				return
 			}
 			data = data[n+m:]
+
+			// The key and the value must fit in the remaining data.
 			if keySize > uint64(len(data)) || valueSize > uint64(len(data))-keySize+1 {
 				return
 			}

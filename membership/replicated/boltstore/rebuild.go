@@ -110,10 +110,14 @@ func (s *salvage) copyPage(load func() (page, error), b bounds, depth int) error
 				return err
 			}
 		case key != nil:
-			// The entry is copied because its memory is the mapped file, which could fault later.
+			// The entry is copied because its memory is the mapped file, which could fault later. b holds the keys
+			// between which the parent says that this page lies. A key that is out of order may be damaged, so flush
+			// does not let it replace another entry.
 			s.batch = append(s.batch, copiedEntry{bytes.Clone(key), bytes.Clone(value), p.inOrder(i, b)})
 		}
 	}
+
+	// Commit the collected entries once enough pages have been read, to bound the memory.
 	if s.read-s.flushed < rebuildBatch {
 		return nil
 	}

@@ -28,7 +28,7 @@ func (s *Storage) replay(ctx context.Context) error {
 	rand.Read(random[:])
 	s.last = 1<<62 | binary.BigEndian.Uint64(random[:])>>2 // see maxFrames
 
-	// The file's sequence is the number of the last frame that it includes. Only later frames are needed.
+	// Read the file's sequence, because only the frames after it are needed.
 	var sequence uint64
 	err := s.db.read(func(tx *transaction) error {
 		sequence = tx.tree.sequence
@@ -39,15 +39,17 @@ func (s *Storage) replay(ctx context.Context) error {
 	}
 	frames, incomplete, err := s.log.read(sequence)
 
-	// The sequence also records whether the file had logs. If one of them is gone, acknowledged writes are lost.
+	// The bit hasLogs of the sequence records that the file had logs. If one of them is gone, acknowledged writes are
+	// lost. Continue even if both are gone, so that the fold below stores the loss and clears the bit.
 	lost := incomplete && sequence&hasLogs != 0
-	s.log.exists = s.log.exists || lost // so that the fold clears the record
+	s.log.exists = s.log.exists || lost
 	if err != nil || !s.log.exists {
 		return err
 	}
 
-	// The file is new, so the logs belong to an old one that an operator has moved aside. They may be the only copy of
-	// its last writes. Marking them as damaged makes remove rename them, and not delete them.
+	// keepSequence is 0, which is the sequence only of a file that has had no write. The file is therefore new, and the
+	// logs belong to an old one that an operator has moved aside. They may be the only copy of its last writes. Marking
+	// them as damaged makes remove rename them, and not delete them.
 	if sequence == keepSequence {
 		s.log.damaged = true
 		s.log.release()
@@ -64,7 +66,7 @@ func (s *Storage) replay(ctx context.Context) error {
 		t.add(f.entries)
 	}
 	if lost {
-		// The entry reaches the file no later than the commit that clears the record, so a crash cannot hide the loss.
+		// The entry reaches the file no later than the commit that clears hasLogs, so a crash cannot hide the loss.
 		s.db.log.Warn("the store has lost its last writes", "error", lostReason)
 		t.add(encodeFrame(0, 0, map[string][]byte{lostKey: []byte(lostReason)}, 0)[frameHeader:])
 	}
@@ -100,6 +102,9 @@ func (s *Storage) usable(frames []frame, sequence uint64) ([]frame, error) {
 				stateSum = checksum(value)
 			}
 		}
+
+		// Each frame should have the next number. Before the first gap, every frame is usable. After it, the result
+		// extends to a frame only if that frame's checksum is right.
 		s.log.damaged = s.log.damaged || f.number != sequence+uint64(i)+1
 		if !s.log.damaged || f.stateSum == stateSum {
 			count = i + 1

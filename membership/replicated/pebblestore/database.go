@@ -155,7 +155,9 @@ func (db *database) scan(from []byte, yield func(key, value []byte) bool) (next 
 }
 
 func (db *database) get(key []byte, yield func(value []byte)) (found bool, err error) {
-	// The cache also remembers absent keys, by a nil value.
+	// The cache also remembers absent keys, by a nil value. cached is the present entry of the key's slot, which may
+	// belong to another key. fill gets it too, so that it does not overwrite a write that has changed the slot
+	// meanwhile.
 	slot, cached := db.cache.lookup(key)
 	if cached.holds(key) {
 		if cached.value != nil {
@@ -214,7 +216,7 @@ func (db *database) write(batch map[string][]byte) error {
 			return err
 		}
 	}
-	db.unpaced += b.Len()
+	db.unpaced += b.Len() // for awaitBacklog
 
 	// The file system of this package hides its errors from Pebble, so ask it too whether the commit has succeeded.
 	if err := errors.Join(b.Commit(pebble.Sync), db.fs.failure()); err != nil {

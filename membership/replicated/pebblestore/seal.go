@@ -78,7 +78,8 @@ func unseal(dir string) error {
 		}
 	}
 
-	// Damage to the current manifest or to a marker has an error of its own, so look for that first.
+	// A salvage can skip other damage, but not damage to the current manifest, or to a marker file, which names that
+	// manifest. Look for those first, because their error prevents the salvage.
 	const text = "the file %.40q has changed since the storage was closed%.0w"
 	for _, name := range changed {
 		if manifest != "" && name == manifest || strings.HasPrefix(name, markerPrefix) {

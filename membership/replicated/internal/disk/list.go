@@ -39,7 +39,8 @@ func (d *Disk) List(at views.Fence, q ListRequest, now uint64) (reply ListReply,
 
 	v := d.newest() // the walk fails unless that is the view of the fence
 
-	// span is that of the current key, and sends reports whether this replica is the one that sends its records.
+	// A span is a range of keys that have the same replicas. span contains the current key, and sends reports whether
+	// this replica is the one that sends its records.
 	span, sends := new(views.Span), false
 
 	next, err := d.walkRecords(at, string(q.From), string(q.To), func(e entry, s record.Summary) bool {

@@ -130,6 +130,8 @@ func (d *Disk) SaveMarks() error {
 			return nil
 		}
 
+		// Keep only the marks of the disks in the view. The fence names no replica, because withMarks checks only its
+		// store and its epoch.
 		disks := make(map[string]bool)
 		for _, r := range v.Sorted {
 			disks[r.Disk] = true

@@ -22,7 +22,8 @@ func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (kep
 	at, mayDrop := v.FenceOf(self), sync.OnceValue(mayDrop)
 	isSurplus := func(op Operation) bool { return !slices.Contains(v.ReplicasOf(op.Key).All, self) }
 
-	// keep returns what remains of a record.
+	// keep returns what remains of a record: nothing of the surplus, and otherwise all but the tombstones from before
+	// the view v.Horizon, which every replica has seen.
 	keep := func(op Operation, data []byte) ([]byte, error) {
 		if isSurplus(op) {
 			return nil, nil
@@ -46,8 +47,8 @@ func (d *Disk) Sweep(v *views.Map, self views.Replica, mayDrop func() bool) (kep
 			switch {
 			case err != nil, !slices.ContainsFunc(changes, isSurplus): // the page has no surplus
 			case mayDrop():
-				// The disk is about to lose keys of its former placement, so it must first stop claiming to have them
-				// all.
+				// The disk's state may claim that it still has all keys of an earlier placement. An accepted loss would
+				// rely on that, so withdraw the claim before dropping any of them.
 				err = d.forgetFormer(at)
 			default:
 				changes, keptSurplus = slices.DeleteFunc(changes, isSurplus), true

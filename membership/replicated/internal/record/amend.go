@@ -51,6 +51,10 @@ func (r *Record) Amend(data []byte, now uint64) (complete bool, err error) {
 
 // amend applies an amendment to the value that c names by its dot. It reports false if the replica cannot promise the
 // amendment's effect, and so must not count toward its quorum.
+//
+// A record has one cell for each actor, or writer. A dot names one write by its actor and a count, which grows with
+// each write. A tombstone is a cell without a value. A cell's stamp is the number of the view, or configuration of the
+// store, in which the cell last changed.
 func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 	i, found := r.find(c.Actor)
 	if !found || (*r)[i].Count < c.Count {
@@ -81,10 +85,11 @@ func (r *Record) amend(a Amendment, c Cell, now uint64) (ok bool) {
 	case Confirm:
 		own.raiseDeadlines(c.Deadline, c.Deadline)
 	case Lapse:
-		*own = Cell{Dot: own.Dot, Stamp: own.Stamp}
+		*own = Cell{Dot: own.Dot, Stamp: own.Stamp} // a tombstone
 	}
 
-	// The new stamp shows that the other replicas may still lack this change.
+	// If the cell has changed, give it the amendment's stamp. A recent stamp shows that the other replicas may still
+	// lack the change.
 	if own.Deadline != before.Deadline || own.Confirmed != before.Confirmed {
 		own.Stamp = max(own.Stamp, c.Stamp)
 	}
