@@ -90,8 +90,8 @@ func (cs *Children) callChild(ctx context.Context, event string, value any, lane
 		return localCall{}, false, nil
 	}
 
-	// The shortcut needs a running child, and a parent that sleeps. Such a parent has passed on the caller's earlier
-	// casts, so the call cannot overtake them.
+	// The shortcut needs a running child, and a parent that sleeps and is not held back by SetMaxAsync. Such a parent
+	// has passed on the caller's earlier casts, so the call cannot overtake them.
 	var child *keyedChild
 	ep.mu.Lock()
 	if cs.parent.isUndisturbed() && ep.box.isAsleep() && !ep.box.isGated() {
@@ -161,10 +161,11 @@ func (cs *Children) move(it *item, key string, value any) error {
 		return err
 	}
 
-	// Both endpoints are now locked. A request belongs to one endpoint, so the child gets a new one in its place.
+	// Both endpoints are now locked. The message keeps the urgency that it had in the parent's mailbox.
 	lane := ep.box.laneOfRun()
 
-	// A plain cast has no request, and moves as it is.
+	// A request belongs to one endpoint, so the child gets a new one in its place. A plain cast has no request, and
+	// moves as it is.
 	moved := item{event: it.event, value: value, from: it.from, size: it.size}
 	if it.req != nil {
 		moved.req, err = ep.replaceLocked(it.req, c.ep)
@@ -175,10 +176,13 @@ func (cs *Children) move(it *item, key string, value any) error {
 		return err
 	}
 
-	// Count the message as an arrival. A drain of the node then checks all servers once more, because this child may
-	// have had no work at the last check.
+	// A node that shuts down waits for its servers to finish their work, and checks them all again whenever a
+	// server's localCasts has grown. This child may have had no work at the last check, so count the message even if
+	// it is a call.
 	c.ep.localCasts++
-	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil { // the cast has to wait
+
+	// A cast to a busy child has to wait. Begin to measure whether a backlog builds up; see load.go.
+	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil {
 		c.ep.watchLoad()
 	}
 
@@ -240,6 +244,9 @@ func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error)
 	if r.deadline != 0 {
 		next.deadline = child.deadlines.fromTime(ep.deadlines.toTime(r.deadline))
 	}
+
+	// The new request takes over the link to the handler that has made the call, for the detection of cycles. Its mark
+	// makes it remove the entry below when it ends.
 	next.up.Store(r.up.Swap(nil))
 	next.marks.Store(markForwarded)
 
