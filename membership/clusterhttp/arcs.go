@@ -57,6 +57,9 @@ func NewArcs(ring *hashring.Snapshot) Arcs {
 	if next < circleSize {
 		p.Arcs = join(p.Arcs, Arc{circleSize - next, first})
 	}
+
+	// If there are too many arcs, approximate them. coarse gives each of arcsMax equal parts to the owner of its
+	// midpoint.
 	if len(p.Arcs) > arcsMax {
 		p.Arcs, p.Exact = coarse(ring, index), false
 	}

@@ -69,7 +69,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 				return
 			}
 			text = h.line(e)
-		case <-shutdown:
+		case <-shutdown: // the HTTP server has begun to shut down
 			return
 		case <-alive.C:
 			text = ":\n\n" // a comment line, which keeps the connection alive

@@ -257,6 +257,8 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 // the fork has been known on this link for long enough to trust the sender's count of its side.
 func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 	defer f.Observer.Note("Fork", &v)
+
+	// Ignore the message if this node is leaving, if the two rings share no ID, or if m.Peer is another node's entry.
 	if f.Leaving || !f.Ring.SharesID(m.Ring) || m.Peer != EntryFor(f.ID, m.Peer) {
 		return rule("no-common-ring", Ignore)
 	}

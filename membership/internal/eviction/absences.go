@@ -179,6 +179,7 @@ const turnsMax = 10
 // lease in out, and returns nothing. No lease is needed if all absent members stopped gracefully: there is no other
 // side, and one of them may still hold the lease.
 func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops []replica.Operation) {
+	// Evict nothing unless eviction is enabled, and liveness has been stable for Config.StableAfter.
 	if !a.stable(now, 0) {
 		return nil
 	}
@@ -192,10 +193,12 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 	}
 
 	// A member must have been down since both of these times. The second matters for a flapping member, whose changes
-	// do not restart the wait that stable has checked.
+	// do not restart the wait that stable has checked. activeTime omits the time for which this node was stalled, and
+	// could not learn of a return.
 	overdue := a.activeTime(now).Add(-a.cfg.RemoveDownAfter - a.turns(ahead))
 	settled := a.activeTime(now).Add(-a.cfg.StableAfter)
 
+	// A spared member is exempt from eviction, because this side did not get the lease.
 	for _, x := range a.list {
 		if x.spared && needsLease || x.since.After(overdue) || x.since.After(settled) {
 			continue

@@ -61,7 +61,7 @@ func Open(dir string, disk Disk) (*Store, Found, error) {
 		err = s.remove(s.path(freshName))
 	}
 	if err == nil {
-		err = s.settle()
+		err = s.settle() // syncs the directory and its ancestors, which a killed process may have left unsynced
 	}
 	if err != nil {
 		lock.Close()
@@ -188,6 +188,8 @@ func (s *Store) load() (Found, error) {
 		return Found{}, nothing(best, other) // nil if neither file exists
 	}
 	s.seq = best.seq
+
+	// checkOther warns unless the other file holds the state just before the best one.
 	return Found{State: best.state, Seq: best.seq, Warning: checkOther(best, other)}, nil
 }
 
