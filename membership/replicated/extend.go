@@ -56,7 +56,8 @@ func (m *member) extend(ctx context.Context, key string, deadline uint64, clock 
 	x := &extension{member: m, key: key, deadline: deadline, clock: clock}
 	l, failures := newLimit(ctx), 0
 
-	// inStore runs the function in the store's current view. It runs it again after errAgain, and if the view changes.
+	// inStore runs the function in the store's current view. It runs it again after errAgain, and if a change of the
+	// view has made it fail.
 	err = m.inStore(l, func(v *activeView) error {
 		// The first attempt is the cheap one. Those after a failure also repair the replicas, and delete expired
 		// values.

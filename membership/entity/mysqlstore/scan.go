@@ -124,7 +124,7 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 	args = append(args, blob(after), limit)
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.size) }
 
-	// The function current makes the read fail on a replica.
+	// The function current makes the read fail on a replica, unless Config.AllowReadOnly is set.
 	rows, err := sh.read(ctx, current(func(c conn) ([]row, error) { return c.query(scan, statement, args...) }))
 	if err != nil {
 		return nil, nil, "", sh.blame(err) // adds the name of the shard

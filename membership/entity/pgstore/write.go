@@ -56,7 +56,7 @@ func commitStatement(t table, intended string, parts commitParts) string {
 		return "$" + strconv.Itoa(params)
 	}
 
-	// Each requireBound fails the statement if a restore has replaced that function since the store was opened.
+	// Each requireBound fails the statement if that function uses the tables of another schema, as after a restore.
 	commit := fill(`SELECT * FROM {commit}($1, {rows}, $6::text::json, $7::text::json, $8::text::json, $9::text::json)
 		WHERE `+intended) + ` AND ` + t.requireBound("_commit_v1")
 	if parts&withDocuments != 0 {

@@ -123,7 +123,7 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			return
 		}
 
-		// If the entity is running a call, the task may wait for long, so another key gets its slot meanwhile.
+		// If the entity is running a call, the task may wait for long, so another key may get its slot meanwhile.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}
