@@ -130,7 +130,9 @@ func (x *extension) attempt(l limit, v *activeView, thorough bool) error {
 	case before == 0 && (r.agreed || thorough):
 		return nil // a quorum has the values, and none expires too early
 	case before != 0 && before <= r.now:
-		return errTooLate // a raise would only prolong the time in which no deadline is confirmed
+		// The confirmed deadline has passed on the clocks of a quorum, which is the time r.now. A raise could no longer
+		// succeed, and would only leave one more deadline that is not confirmed.
+		return errTooLate
 	}
 
 	// Some deadline must move, or the replicas do not all have the later one yet.

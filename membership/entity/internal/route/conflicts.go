@@ -30,8 +30,10 @@ func conflictPause(n int, work time.Duration) time.Duration {
 	return min(work<<min(n-2, maxDoublings), maxConflictPause)
 }
 
-// awaitConflict counts a conflict, and pauses if the handler is slow. It reports false if another run would
-// not end in time. That run could only repeat the external effects, and leave the outcome unknown.
+// awaitConflict counts a conflict, and pauses if the handler is slow. It reports whether the call should run again.
+//
+// It reports false if another run would not end in time, because that run could only repeat the external effects, and
+// leave the outcome unknown. A call whose outcome is already unknown runs again in any case.
 func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict)
