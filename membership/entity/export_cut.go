@@ -62,6 +62,8 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 		}
 	}
 	for _, kinds := range stores {
+		// One host reads the records of all kinds that share its store. Deleted asks for the keys without a state too,
+		// because the journal may have an earlier state for such a key.
 		q := admin.Request{Kind: kinds[0], Kinds: kinds, Part: admin.PartRecords, Deleted: true}
 		if err := c.visit(ctx, q, func(row admin.ExportedRow) error { return c.emitKey(ctx, row) }); err != nil {
 			return err
@@ -123,7 +125,7 @@ func (c *cut) beginJournal(ctx context.Context) error {
 func (c *cut) scan(ctx context.Context, kind string) error {
 	c.states[kind] = make(map[string]bool)
 	emit := func(row admin.ExportedRow) error {
-		c.states[kind][string(row.Row.Key)] = len(row.Row.State) > 0
+		c.states[kind][string(row.Row.Key)] = len(row.Row.State) > 0 // tells exportMessages whether a receiver has a state
 		return c.emit(row)
 	}
 

@@ -73,9 +73,9 @@ func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[st
 			}
 		}
 
-		// A listing that is full of deliverable messages may have been cut short. Stuck ones do not count, or they
+		// A listing that is full of deliverable messages may have been cut short. Stuck messages do not count, or they
 		// would make each export wait for its whole limit. An early end of the wait loses nothing.
-		isComplete = isComplete && len(rows)-stuck < MaxAdminRows // otherwise the listing may have been cut short
+		isComplete = isComplete && len(rows)-stuck < MaxAdminRows
 	}
 	return ids, isComplete, nil
 }

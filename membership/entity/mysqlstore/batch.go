@@ -10,6 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
+// A ref identifies a row. Its home is the ID of the key that the row belongs to, which selects the row's shard.
+
 // A batch is the transaction of some writes to one shard. It first locks their rows, and omits each write
 // that has a conflict or would have to wait. It then writes each table with a few statements.
 type batch struct {
@@ -71,6 +73,7 @@ func needsTime(w *sqlbase.Write) bool {
 // lockStates locks the states that the writes expect. It removes from the batch the writes that conflict, and postpones
 // those whose row another transaction has locked.
 func (b *batch) lockStates() error {
+	// Lock the rows that should exist. The map has their versions, by ID.
 	var expected, others []ref
 	for _, w := range b.writes {
 		if w.Old > 0 {
@@ -139,6 +142,7 @@ func (b *batch) lockDependents() (err error) {
 		return err
 	}
 
+	// Keep the writes whose rows are all available. A write that is dropped without an error counts as a conflict.
 	var kept []*sqlbase.Write
 	missing := func(r ref) bool { return !b.queued.has(r) }
 	for _, w := range b.writes {
@@ -198,7 +202,8 @@ func (b *batch) writeStates(now int64) error {
 			r.Deleted = time.UnixMicro(now)
 		}
 		switch row := stateValues(w.ID[:], &r); {
-		case w.OmitRecord: // lockStates has found no row, so this write precedes any that creates one
+		case w.OmitRecord:
+			// The write changes only the queue. lockStates has found no row, so this write precedes any that creates one.
 		case w.Old == 0:
 			created = append(created, row)
 		case w.Swap:
@@ -208,7 +213,8 @@ func (b *batch) writeStates(now int64) error {
 		}
 	}
 
-	// A new row is inserted without an upsert, so that a concurrent creation fails instead of being overwritten.
+	// A new row is inserted without an upsert, so that a concurrent creation fails instead of being overwritten. The
+	// last argument of insert is the clause for an existing row.
 	switch err := b.insert(statesTable, created, ""); {
 	case number(err) == duplicateEntry:
 		return errRaced

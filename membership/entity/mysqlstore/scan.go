@@ -63,6 +63,7 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 		}
 	}
 
+	// Writing an empty document deletes the key's document.
 	if withDocuments {
 		var none []document
 		for _, r := range purged {

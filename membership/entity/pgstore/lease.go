@@ -36,8 +36,8 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 				) AS earliest LIMIT (SELECT NULL::bigint)
 			) AS found ON true WHERE {replan}`),
 
-		// The statement waits for no lock, so it cannot deadlock with a batch of commits. A crash of the
-		// server may undo it, which only makes the rows due at their earlier times.
+		// The statement applies a list of [leaseChange]. It waits for no lock, so it cannot deadlock with a batch of
+		// commits. A crash of the server may undo it, which only makes the rows due at their earlier times.
 		reschedule: fill(`UPDATE {queue} AS q SET attempts = c.attempts, due = ` + markedDue + `
 			FROM json_to_recordset($1::text::json)
 				AS c (id text, old_due bigint, old_attempts bigint, delay bigint, attempts bigint, with_body boolean, mark bigint)

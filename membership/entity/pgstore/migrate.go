@@ -69,7 +69,9 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 	t := s.table
-	if has.OldFunction { // NewTx has tried, but tolerates a refusal
+
+	// The first migration also replaces an outdated commit function. NewTx has tried that, but ignores a refusal.
+	if has.OldFunction {
 		if err := t.runScript(ctx, db, t.migration(sqlbase.TablesFile)); err != nil {
 			return fmt.Errorf("%s: %w", sqlbase.TablesFile, err)
 		}

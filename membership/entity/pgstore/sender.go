@@ -49,8 +49,9 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	if len(batch) == 0 {
 		return
 	}
-	// The statement for delayed messages or request IDs locks their table before it can set a lock timeout. If it could
-	// hold up other writes, run it in a transaction that sets the timeout first.
+	// The commit function does not write delayed messages or request IDs. The statement that does locks their table
+	// before it can set a lock timeout. If it could hold up other writes, run it in a transaction that sets the timeout
+	// first.
 	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
 	}
@@ -63,8 +64,8 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	case sqlState(err) == documentRejected:
 		rejectDocuments(batch, err)
 	case sqlbase.AsLock(err) != nil:
-		s.contended.Store(new(time.Now()))
-		sqlbase.Block(batch, sqlbase.AsLock(err))
+		s.contended.Store(new(time.Now()))        // the next batches look for locked rows first
+		sqlbase.Block(batch, sqlbase.AsLock(err)) // queues the writes again
 	default:
 		s.fail(session, batch, err)
 	}
@@ -136,7 +137,8 @@ func (s *sender) lockedRows(session *sqlbase.Session, set rowSet, batch []*sqlba
 	row := `SELECT true FROM ` + s.table.quoted(set.suffix) + ` WHERE id = ` + set.id
 	query := s.sql.eachHex + ` AND (` + row + `) AND (` + row + ` FOR ` + set.mode + ` SKIP LOCKED) IS NULL`
 
-	// SKIP LOCKED still waits for a lock on the table.
+	// SKIP LOCKED still waits for a lock on the table, so run the query with a lock timeout. Around wraps each
+	// statement of the session.
 	usual := session.Around
 	session.Around = s.locks.withLockTimeout
 	defer func() { session.Around = usual }()

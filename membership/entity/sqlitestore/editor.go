@@ -73,7 +73,8 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}
 
-	// The rows are found without the write lock, and changed in one short transaction for each page.
+	// The rows are found without the write lock, and changed in one short transaction for each page. Each search
+	// continues after last.
 	for {
 		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
 		if err != nil || len(found) == 0 {

@@ -86,6 +86,8 @@ func (e *erasure) attempt(ctx context.Context) error {
 		Writers:   noWriters{},
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}
+
+	// Open takes the state and the metadata that a host has in memory, and there are none here.
 	c := mode.Open(e.key, "", "", new(repair))
 	// Load the state before deleting the messages. A later commit that sends the key another message then causes a
 	// conflict. The last argument forces a read.
@@ -104,7 +106,7 @@ func (e *erasure) attempt(ctx context.Context) error {
 	e.existed = true
 
 	// The next record has no state and no alarms. Advance clears each alarm through a zero time. The key's document,
-	// which is the JSON form of its state, is deleted if it had one.
+	// which Kind.Document derives from its state, is deleted if it had one. A Document without JSON requests that.
 	next := old
 	next.State = nil
 	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})

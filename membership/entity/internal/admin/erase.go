@@ -35,6 +35,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 
 	h.preemptElsewhere(key) // cuts short a handler at the key's previous owner
 	hadData := false
+
+	// withState stops the key's entity, and calls the function with its last state while no handler can run.
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
 		// Delete the messages first. If only the state were deleted before a failure, they could create the key again.
 		// The last argument includes the messages in the store.
@@ -42,7 +44,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		if err != nil {
 			return err
 		}
-		if count > 0 || old.Alarm != 0 || len(old.State) > 0 {
+		if count > 0 || old.Alarm != 0 || len(old.State) > 0 { // the key had a message, an alarm or a state
 			hadData = true
 		}
 
@@ -55,7 +57,7 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 			count++
 		}
 
-		// Write a record without a state and without a document, which is the JSON form of a state.
+		// Write a record without a state, and delete the document that Kind.Document has derived from the state.
 		next := h.successor(key, old, nil, alarms)
 		next.Document, err = h.noDocument(ctx, key, record)
 		if err != nil {

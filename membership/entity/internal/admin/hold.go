@@ -74,6 +74,7 @@ func (h *Host) gateway() Client { return Client{h.Routes.Router(h.Kind).Cluster(
 // the export q.Name, or by an operator's pause if the name is empty. The reply lists the hosts that have appeared
 // during the hold.
 func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
+	// A kind without handlers has no Pause, and delivers nothing.
 	if h.Pause == nil {
 		return Reply{}, nil
 	}
@@ -85,6 +86,7 @@ func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 		return Reply{}, fmt.Errorf("kind %q may have delivered messages, because %w", h.Kind, errNoHold)
 	}
 
+	// Wait for the attempts in flight of the messages that this host sends from its memory to the exported kinds.
 	if err := h.Messages.AwaitAttempts(ctx, q.Kinds); err != nil {
 		return Reply{}, err
 	}

@@ -72,12 +72,14 @@ func (h *Host) exportJournal(_ context.Context, q Request) (Reply, error) {
 	page, now := JournalPage{Next: q.Limit + len(entries), More: more}, time.Now()
 	for _, e := range entries {
 		switch {
-		case e.Sent != "":
+		case e.Sent != "": // the ID of a message that was sent during the export
 			page.Sent = append(page.Sent, e.Sent)
-		case e.InDoubt != "":
+		case e.InDoubt != "": // the ID of an earlier message, whose commit may yet take effect
 			page.InDoubt = append(page.InDoubt, e.InDoubt)
 		case e.Unsent != nil:
-			// All messages of one export share a source, so that an import can write them together.
+			// The message was waiting in the host's memory when the journal began. All such messages of one export name
+			// the same source, so that an import can write them together. Holder names this host, so that an import can
+			// tell whether the host still runs, and so may have delivered the message.
 			row := messageRow("memory-"+q.Name, *e.Unsent)
 			row.Row.Message.Holder = holderName(h.Kind, h.Instance)
 			page.Unsent = append(page.Unsent, row)

@@ -74,8 +74,9 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	if err := g.checkOwners(p, q.Kind); err != nil {
 		return Schema{}, false, err
 	}
-	// An instance that is alive but unreachable may run another release, which no request can check. A dead instance is
-	// ignored, because it must not interrupt a long rewrite.
+	// An instance is a process that has registered in the store. An instance that is alive but unreachable may run
+	// another release, which no request can check. A dead instance is ignored, because it must not interrupt a long
+	// rewrite.
 	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
 		return Schema{}, false, err
 	}

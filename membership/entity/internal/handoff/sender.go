@@ -123,7 +123,8 @@ func (s *Sender) runLane(to string, lane int) {
 		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
-		// Unseal applies the reply. More reports that further states are queued.
+		// Unseal deletes the states that the receiver took, and finds an owner for the others again. Refused reports
+		// that there were such others, and more that further states are queued.
 		refused, more := s.table.Unseal(&shipment, reply)
 		if refused {
 			backoff.Wait(s.life, flow.PollMax, nil) // for the placements to converge
@@ -155,7 +156,8 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 	timeout := 5 * time.Second
 	delivered := false // an attempt may have reached the receiver
 	for {
-		// A receiver that is only silent may have taken an earlier attempt, so it is asked until it answers or is gone.
+		// A receiver is silent if it is down, but may return with its states. It may have taken an earlier attempt, so
+		// it is asked until it answers or is gone. The epoch's context ends an attempt when the placement changes.
 		epoch, live, silent := s.table.Peer(to)
 		if !live && !(silent && delivered) {
 			return none, delivered

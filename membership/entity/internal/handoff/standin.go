@@ -51,6 +51,9 @@ func (d *Drainer) followNeed(resumes int64) {
 func (d *Drainer) need(ctx context.Context) protocol.Need {
 	epoch, _ := d.Table.Current()
 	p := epoch.Placement
+
+	// A node that is out of the ring serves nothing. A successor is another reachable host of the kind. While this host
+	// stands in, the successor may only be standing in too, so the check is repeated below with the peers' answers.
 	if p.Out || !d.StandsIn() && hasSuccessor(p, nil) {
 		return protocol.NeedNothing
 	}
@@ -100,7 +103,8 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 	// time limits of the running handlers.
 	epoch, _ := d.Table.Current()
 
-	// After its drain the host may close at any time, so it must not attract the states of another.
+	// After its drain the host may close at any time. In memory mode it must therefore not stand in beside other
+	// members, whose states would move here and be lost.
 	hasPeers := len(epoch.Peers)+len(epoch.Down) > 0
 	if d.drained && !d.Instance.Stored() && hasPeers {
 		need = protocol.NeedNothing
@@ -115,7 +119,7 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 		}
 	case d.StandsIn(): // it continues, for another need
 		d.standIn.Store(uint32(need))
-	case !epoch.Ring.Has(d.cluster.ID()): // it begins
+	case !epoch.Ring.Has(d.cluster.ID()): // it begins, once the placement shows the earlier withdrawal
 		d.standIn.Store(uint32(need))
 		d.returns.Add(1)
 		if d.announceLocked(d.Life) != nil {

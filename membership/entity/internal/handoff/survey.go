@@ -44,7 +44,8 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 
 	// ask makes one request, and reports whether the peer needs no further one.
 	ask := func(id string) (done bool) {
-		if s.stored && p.OutOfReach(id) { // it would never reply, and its states are in the store too
+		// A peer that cannot be reached would never reply. In store mode that is harmless, because the store has its states.
+		if s.stored && p.OutOfReach(id) {
 			return true
 		}
 		status, err := s.exchange.status(ctx, id, s.peers.kind, req)
@@ -53,7 +54,8 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 			return s.hasNoHost(ctx, id, req, err)
 		}
 
-		// The peer knows of silent members that may still hold states, so this host must await their failover too.
+		// Silent lists the members that the peer has seen go down, and for which it still waits because they may return
+		// with their states. This host continues those waits, since the peer may stop before they end.
 		if len(status.Silent) > 0 {
 			s.table.InheritFailover(status.Silent)
 		}

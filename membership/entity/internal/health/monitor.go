@@ -174,7 +174,7 @@ func (m *Monitor) steady() bool {
 // early if an audit is due.
 func (m *Monitor) awaitSuspicion() bool {
 	outcomes := m.store.Client.Outcomes
-	outcomes.TakeSuccesses() // resets the record of successes
+	outcomes.TakeSuccesses() // forgets earlier successes, so that the check below sees only those of this wait
 	var audit <-chan time.Time
 	if wait := time.Until(m.nextAudit); wait < idleInterval {
 		audit = time.After(wait)
@@ -253,9 +253,10 @@ func (m *Monitor) checkAvailability() {
 	// is reported, but moves no key, because the probes of other hosts would not show that they fare better.
 	refusal := outcomes.Refusal()
 	m.update(cmp.Or(err, refusal), began)
-	m.publish() // the arbiter may wait for other hosts
+	m.publish() // now, because the arbiter below may wait long for other hosts
 
-	// Some writes can succeed during a refusal, so the host must still notice a copy of its store.
+	// An audit checks that the host still uses the right database. Run one that is due whenever writes can succeed,
+	// which includes a refusal, because they could be going to a copy of the store.
 	inUse := err == nil && (m.outage == nil || refusal != nil)
 	if inUse && !time.Now().Before(m.nextAudit) {
 		m.audit() // before the arbiter can announce the host again

@@ -36,8 +36,8 @@ func conflictPause(n int, work time.Duration) time.Duration {
 // leave the outcome unknown. A call whose outcome is already unknown runs again in any case.
 func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
-	work := protocol.LostWork(conflict)
-	if work >= protocol.SlowUpdate { // a slow call has had its turn, and now lets the key's other calls go first
+	work := protocol.LostWork(conflict) // how long the handler ran before its commit failed
+	if work >= protocol.SlowUpdate {    // a slow call has had its turn, and now lets the key's other calls go first
 		c.slow = true
 		c.yieldPlace()
 	}
@@ -46,7 +46,7 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 		return true
 	}
 
-	// The pause must leave time for another run, with a margin.
+	// The pause must leave time for another run, with a margin of a quarter plus minReserve.
 	deadline, bounded := ctx.Deadline()
 	if !bounded {
 		deadline = c.cutoff // set after the first failure

@@ -60,14 +60,14 @@ func (r *Router) askFate(ctx context.Context, p *Placement, d *protocol.Doubt) f
 			case status.Drained:
 				drained.Store(true)
 				cancel() // one witness is enough
-			case err != nil && !errors.Is(err, transport.ErrNoServer):
+			case err != nil && !errors.Is(err, transport.ErrNoServer): // a node without a host of the kind has nothing to report
 				incomplete.Store(true)
 			}
 		})
 	}
 	wg.Wait()
 
-	_, replaced := p.Hosts[d.Host]
+	_, replaced := p.Hosts[d.Host] // the node announces a host again
 	switch {
 	case drained.Load():
 		return fateDrained

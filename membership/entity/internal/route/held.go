@@ -45,10 +45,13 @@ type heldCall struct {
 	first   chan struct{} // closed once no call is ahead of it
 }
 
-// awaitHold pauses a call that has been refused with protocol.ErrHeld, because a separated instance is running a job of
-// its key. It returns when the call should try again.
+// awaitHold pauses a call that has been refused with protocol.ErrHeld: a process that shares the store, but is outside
+// the node's ring, is running a message or an alarm of the key. It returns when the call should try again.
 func (c *call) awaitHold(ctx context.Context) {
 	held := &c.router.held
+
+	// The call takes a place in its key's queue, or keeps the one that it has. A slow call, which has lost a long run
+	// to a conflict, gets none.
 	if !c.slow {
 		c.place = held.refuse(c.key, c.place)
 	}

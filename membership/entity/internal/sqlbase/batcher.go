@@ -178,7 +178,8 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 
 	w.prepare() // copies the caller's slices, because the write may outlive this call
 
-	// The write has its own time limit, unless the caller's deadline is earlier.
+	// The write has its own time limit, which a longer Kind.StoreTimeout raises through ctx. The caller's deadline
+	// applies if it is earlier.
 	limit := max(writeTimeout, store.RaisedTimeout(ctx))
 	w.Timeout = limit
 	w.deadline = time.Now().Add(limit)
@@ -188,7 +189,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 
 	b.mu.Lock()
 	b.pushLocked(w)
-	b.dispatchLocked()
+	b.dispatchLocked() // starts a worker, unless one will take the write
 	b.mu.Unlock()
 
 	var timeout <-chan time.Time

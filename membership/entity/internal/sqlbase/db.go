@@ -90,6 +90,7 @@ func (db *DB) NewBatcher(send func(s *Session, batch []*Write, stalled bool)) *B
 // Fail decides whether each write of a batch that has failed with err is repeated or gets an error. The argument
 // noEffect reports that the batch was certainly rolled back.
 func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
+	// The batch has timed out on a lock. Block queues its writes again, so that the lock does not hold up other keys.
 	if lock := AsLock(err); lock != nil && noEffect {
 		Block(batch, lock)
 		return

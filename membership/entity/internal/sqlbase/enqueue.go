@@ -82,6 +82,7 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 		return err
 	}
 
+	// InGroup makes the enqueues of one kind share a single connection while they wait for a lock.
 	err := e.Write(InGroup(ctx, messages[0].Kind), messages)
 	if err != nil && e.Schema != nil {
 		e.Schema.Expire() // the failure may be due to a change of the schema
@@ -96,7 +97,7 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 		return nil
 	}
 	for _, m := range messages {
-		// Only a message without a delay has a position, and can run at once.
+		// Only a message without a delay gets a position in the queue of ready rows, and so can run at once.
 		if EnqueuedPos(&m) != store.NoPosition {
 			store.Enqueued(e.Hosts, m.Kind, m.Key)
 		}

@@ -93,7 +93,8 @@ func Use[T any](ctx context.Context, p *Pool, f func(context.Context, *sql.Conn)
 		return result, err
 	}
 
-	// The limit starts now, because the time to open a connection says nothing about its health.
+	// A connection is silent if it has not replied within SilenceLimit. That limit starts only now, because the time to
+	// open a connection says nothing about its health.
 	first, cancel := context.WithTimeout(ctx, p.SilenceLimit())
 	defer cancel()
 	result, err = f(first, conn)
@@ -390,9 +391,10 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 	}
 	<-gathered
 
-	// A driver that ignores contexts cannot be tested safely under SetMaxOpenConns.
+	// A driver that is not Prompt ignores contexts, so its test of a silent connection would never end. Under
+	// SetMaxOpenConns, such tests would use up the connections.
 	if !p.config.Prompt && p.config.DB.Stats().MaxOpenConnections > 0 {
-		p.config.Discard(conn) // the test of a silent connection would not end, and would use up that limit
+		p.config.Discard(conn)
 		return
 	}
 

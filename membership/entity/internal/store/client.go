@@ -100,7 +100,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
-	w.Alarm = c.Clock.storedAlarm(w.Alarm) // allows for a store whose clock is behind
+	w.Alarm = c.Clock.storedAlarm(w.Alarm) // earlier if the store's clock is behind, so that the alarm is not late
 
 	// The fence may check, concurrently with the write, that the client still uses the right database.
 	checked := c.Fence.beginWrite()

@@ -64,7 +64,8 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 		return err
 	}
 
-	// Set the alarm. The result is the version that its deletion expects.
+	// Set the alarm. Its record needs a state, so it gets an arbitrary byte. The result is the version that the alarm's
+	// deletion expects.
 	alarm := Commit{Key: key, Old: r.Version, State: []byte{1}, SetAlarm: true, Alarm: clockOrigin}
 	alarm.Old, err = b.Commit(ctx, alarm)
 	if err != nil {
