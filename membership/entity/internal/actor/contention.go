@@ -50,10 +50,12 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 		return a.prepareDelivery(ctx, epoch, separated)
 	}
 
+	// freshness chooses how current the state must be for this handler. prepare loads the state only if the cached one
+	// does not meet that need.
 	need := a.freshness(h)
 	// A delivery's lease keeps the other replicas from writing the key, so the cached state is still current. Any other
-	// run that may write needs a check of the version, because a load balancer may have sent the key's last update to
-	// another replica.
+	// call that may write needs a check of the version if the store is shared with separated replicas, because a load
+	// balancer may have sent the key's last update to another one. Checked adds that check to the need.
 	holdsKey := separated && a.run.Delivery
 	isUpdate := !holdsKey && !h.readOnly && !h.background
 	if isUpdate && a.pool.config.Mode.Shared() {

@@ -71,7 +71,7 @@ func (a *Activation) killCause() error {
 	inGrace := time.Now().Before(a.graceEnd)
 	a.mu.Unlock()
 
-	epoch, _ := a.pool.config.Table.Current()
+	epoch, _ := a.pool.config.Table.Current() // the node's current standing in its cluster
 
 	// Miss tells how long the handler has been calling a kind that has no host. A drain does not wait for such a
 	// handler.

@@ -86,7 +86,7 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 	// At MaxActive, another entity, the victim, must stop first. Wake does not wait for a victim that is running user
 	// code.
 	if p.atLimitLocked(key) {
-		if ready, _, _ := p.config.Table.Check(key); !ready {
+		if ready, _, _ := p.config.Table.Check(key); !ready { // evict no entity for a key that could not start now
 			return nil, nil
 		}
 		victim := p.victimLocked()
@@ -95,6 +95,8 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 		}
 		return nil, p.evictLocked(victim)
 	}
+
+	// acquireLocked returns nil if the host may not serve the key now. HandleActivate then waits, or reports the error.
 	a, _, _ := p.acquireLocked(key, nil)
 	return a, nil
 }

@@ -36,13 +36,13 @@ func (p *Pool) check(a *Activation) {
 	}
 
 	// Decide under the lock, and act after it, because a kill and the logger may block.
-	w := p.sampleLocked(a)
+	w := p.sampleLocked(a) // the user code that the entity runs now, if any
 	if p.isIdleLocked(a) {
 		a.stop()
 	}
 	orphaned := p.orphanedForLocked(a, w) // how long the handler has run without a caller
 	limit := p.hangLimitLocked(a, w)
-	evicted := a.evicted
+	evicted := a.evicted // another key waits for this entity to stop
 	warn := orphaned >= hangTimeout && a.warned != w.number
 	if warn {
 		a.warned = w.number

@@ -156,7 +156,7 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.revoked {
+	if c.revoked { // the activation was killed
 		return ErrRevoked
 	}
 	if len(r.Messages) > 0 { // first, because only this step can fail

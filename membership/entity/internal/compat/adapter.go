@@ -76,7 +76,8 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 		return rows, err
 	}
 
-	// The store has no column for errors, so the recorder keeps them.
+	// Two steps remain for each changed row. The store has no column for errors, so the recorder keeps the errors of
+	// blocked messages and parked rows. And a row that should have no mark must not appear to have one.
 	byID := make(map[string]store.Change, len(changes))
 	for _, c := range changes {
 		byID[c.ID] = c

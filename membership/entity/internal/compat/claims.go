@@ -52,11 +52,15 @@ func (c *claims) Held(context.Context, store.HeldQuery) ([]store.Row, time.Time,
 // Find implements [queue.Finder], for a store that can only claim rows. It makes one claim if the host has room and
 // c.pace, the schedule of reads, says that a read is due. Progress.Next tells the caller when to call again.
 func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progress, error) {
+	// Apply the host's hints: read at once if a row has been added, and no later than when a known row becomes due.
 	if d.Enqueued {
 		c.pace.Wake()
 	}
 	c.pace.Expect(d.Expected)
-	if d.Limit == 0 { // the host is full
+
+	// The host is full, so it makes no claim. If a read is due, stored rows may be waiting for room. Contended then
+	// tells the host not to let new messages overtake those rows.
+	if d.Limit == 0 {
 		return queue.Progress{Next: time.Now().Add(policy.PollInterval), Contended: c.pace.Due()}, nil
 	}
 	if !c.pace.Due() {
@@ -70,7 +74,9 @@ func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progre
 		c.spaceOut(time.Since(began)) // slow claims make an idle queue poll less often
 	}
 	if len(messages) == limit {
-		// Without a pause, the whole backlog of one busy key would be claimed and postponed at once.
+		// A full claim suggests that more rows are due, so bring the next read forward from the time that Rest has
+		// planned. It still waits for the brief WakePause. If the claims followed each other at once, the whole backlog
+		// of one busy key would be claimed and postponed in one burst.
 		c.pace.Expect(time.Now().Add(queue.WakePause))
 	}
 

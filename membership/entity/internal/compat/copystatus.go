@@ -38,7 +38,8 @@ func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 		return err
 	}
 
-	// A destination without the status columns can keep only the errors of parked rows.
+	// A destination without the status columns can keep only the errors of parked rows. That applies to another
+	// module's store, for which InnerTable returns nil, and to a table in which Check finds something lacking.
 	destination := store.InnerTable(c.to)
 	if destination == nil {
 		c.keepErrors(rows)

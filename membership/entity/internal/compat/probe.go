@@ -32,10 +32,10 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 		unavailable = unavailable || errors.Is(err, protocol.ErrStore)
 		mayRecover := unavailable && time.Now().Before(deadline)
 		switch {
-		case err == nil, errors.Is(err, errOtherRow):
+		case err == nil, errors.Is(err, errOtherRow): // the check has a result, which another try would not change
 			return marks, err
 		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
-			return false, store.NoEffect(err)
+			return false, store.NoEffect(err) // wraps ErrStore
 		case try >= minTries && !mayRecover:
 			return false, err
 		}

@@ -22,6 +22,8 @@ type Reader struct {
 
 // Fetch returns the record that a host would load. It takes a second read if the record has no metadata.
 func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
+	// The trace records the kind and the key with which the call reaches one of this module's stores behind the
+	// wrapper.
 	var reads trace
 	fetched, err := r.Backend.Fetch(reads.attach(ctx), key)
 	if err != nil {
@@ -30,7 +32,7 @@ func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
 
 	// Two signs show that Fetch is the right method: the record has metadata, or the wrapper has translated the kind or
 	// the key on its way to the inner store.
-	byHandlers := len(fetched.Meta) > 0 // Swap writes none
+	byHandlers := len(fetched.Meta) > 0 // only a host with handlers writes metadata
 	renamed := slices.ContainsFunc(reads.sources(), func(at store.Source) bool { return at.Kind != r.Kind || at.Key != key })
 	if byHandlers || renamed {
 		return fetched, nil

@@ -68,6 +68,8 @@ func (a leaseAdapter) NewFinder() queue.Finder {
 // and then offers the kept rows to the host. The argument polled makes a read due at once. Progress.Next tells the
 // caller when to call again.
 func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Progress, error) {
+	// Apply the host's hints. A row that has been added may not be committed yet, so Wake plans several reads in quick
+	// succession. Expect plans a read for the time at which a known row becomes due.
 	if d.Enqueued {
 		s.Wake()
 	}
@@ -76,7 +78,9 @@ func (s *sweep) Find(ctx context.Context, d queue.Demand, polled bool) (queue.Pr
 	}
 	s.Expect(d.Expected)
 	later := time.Now().Add(policy.PollInterval)
-	if d.Limit == 0 { // the host is full
+
+	// The host is full. Contended tells it that stored rows may be waiting, so that new messages do not overtake them.
+	if d.Limit == 0 {
 		return queue.Progress{Next: later, Contended: len(s.headers) > 0 || s.Due()}, nil
 	}
 	if s.Due() && len(s.headers) < maxHeaders {
@@ -120,6 +124,9 @@ func (s *sweep) offer(d queue.Demand) (taken int, contended bool) {
 		ids := s.byKey[key]
 		for len(ids) > 0 {
 			row := s.headers[ids[0]]
+
+			// Backlogged is true for a key that cannot take another message, so do not offer it one. That limit does
+			// not apply to the key's alarm.
 			verdict := queue.KeyFull
 			if row.IsAlarm() || !d.Backlogged[key] {
 				verdict = d.Offer(row)
@@ -164,9 +171,9 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	if err != nil {
 		return err
 	}
-	s.Observe(p.floor, time.Since(began)) // slow reads make the reads without a floor rarer
+	s.Observe(p.floor, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 
-	// Keep the due rows of this host. The pass skips the keys of the others.
+	// Keep the due rows of this host. Count the rows that are not kept, so that later pages omit the keys with many.
 	due, upcoming := queue.SplitAt(rows, now)
 	p.rows += len(due)
 	for _, row := range due {
@@ -184,14 +191,19 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 			p.Query.From = p.floor
 		}
 		// Only a new pass goes back to the rows that keep has left in the store. If rows arrive faster than they run,
-		// this pass never reaches the present, and the keys of the left rows would starve. So end the pass here.
+		// this pass never reaches the present, and the keys of the left rows would starve. So end the pass early once
+		// the sweep is full.
+		//
+		// That helps only if p.repeat has asked for a new pass, as it does when such a key has run out of kept rows.
+		// Otherwise the pass keeps its place. The new floor must not lie beyond the rows that this pass has read.
 		if p.repeat && len(s.headers) >= maxHeaders {
 			s.endPass(policy.Earliest(now.Add(-queue.Overlap), p.Query.From))
 		}
 		return nil
 	}
 
-	// The pass has reached the present. The first upcoming row tells when to read again.
+	// The pass has reached the present. The next one starts Overlap before now, because a row becomes visible only when
+	// its transaction commits, some time after its Due. The host's first upcoming row tells when to read again.
 	s.endPass(now.Add(-queue.Overlap))
 	s.ExpectFirst(upcoming, now, share, full)
 	return nil

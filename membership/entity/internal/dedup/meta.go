@@ -148,7 +148,7 @@ func holdsData(result []byte) bool { return len(result) > MaxBareResult }
 //
 // Dropping a session raises m.expired, so that a repetition of its calls is refused instead of running again.
 func (m *Meta) Trim(now time.Time) {
-	m.rows.trim(now)
+	m.rows.trim(now) // forgets the old IDs of stored messages that have run in memory mode
 	m.ExpireRequests(now)
 	size := 0
 	m.sessions = slices.DeleteFunc(m.sessions, func(s session) bool {
@@ -164,6 +164,7 @@ func (m *Meta) Trim(now time.Time) {
 		return
 	}
 
+	// Reduce the results to their first byte, the tag, starting with the oldest session.
 	slices.SortFunc(m.sessions, func(a, b session) int { return cmp.Compare(a.Written, b.Written) })
 	for _, s := range m.sessions {
 		for i := 0; i < len(s.Receipts) && size > maxReceiptBytes; i++ {

@@ -75,7 +75,8 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 		next.Fired = max(next.Fired, before.At(c.Ran))
 	}
 
-	// A new occurrence at a time that has passed could have the ID of an earlier one, so it gets a salt.
+	// A new occurrence at a time that has passed could have the ID of an earlier one, so it gets a salt. A time has
+	// passed if an alarm may have run for it, or if it is not after the time of the cause.
 	passed := max(next.Fired, cmp.Or(c.Since, now))
 	for i, alarm := range after {
 		var value uint64
@@ -93,7 +94,8 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 		}
 	}
 	// A canceled or moved alarm that was overdue may have had attempts, which have used its ID. So its time counts as
-	// fired, unless it has only waited behind the alarm that ran.
+	// fired. The exception is an alarm that has only waited behind the alarm that ran. A nonzero NotBefore rules that
+	// out, because it shows that the alarm's handler has run and postponed it.
 	for i, alarm := range before {
 		attempted := alarm.At <= now && (c.Ran == NoAlarm || alarm.NotBefore != 0)
 		if attempted && !continues(i) {

@@ -142,8 +142,9 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 	case t.life.Err() != nil:
 		return false, protocol.ErrRetry
 	case t.epoch.Stale():
-		// The caller may have seen the change. A node that has just joined a cluster must not create
-		// a key as if it were still standalone.
+		// The membership has changed, and the table has yet to apply the new placement, which the caller may already
+		// have seen. Wait for it: a node that has just joined a cluster must not create a key as if it were still
+		// standalone.
 		return false, nil
 	case !t.ownsLocked(key) || !t.epoch.Routable():
 		return false, protocol.ErrRetry
@@ -244,8 +245,9 @@ func (t *Table) placeLocked(e *entry) {
 		return
 	}
 
-	// A node that has left its cluster, or was removed from it, abandons its states. An evicted node does not, because
-	// it may rejoin with the only copy. Its states stay dormant, because no key has an owner until then.
+	// A node that has left its cluster, or was removed from it, abandons its states. A node that the others have
+	// evicted does not, because it may rejoin with the only copy. Its states stay dormant, because no key has an owner
+	// until then. addLossLocked reports the discarded states: the entry's own, and its duplicates.
 	abandoned := t.epoch.Out && !t.epoch.Evicted
 	switch owner := t.epoch.Owner(e.key); {
 	case e.tombstone() && (abandoned || t.life.Err() != nil):

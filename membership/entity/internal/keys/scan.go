@@ -67,7 +67,7 @@ func (s *scanReader) fill() {
 			break
 		}
 		e := s.entries.Value().Interface().(*entry)
-		if !t.ownsLocked(e.key) || t.expireLocked(e, now) {
+		if !t.ownsLocked(e.key) || t.expireLocked(e, now) { // expireLocked drops a state that has outlived Kind.Expire
 			continue
 		}
 		if state := (protocol.State{Key: e.key, Data: t.committedStateLocked(e)}); state.Data != "" {

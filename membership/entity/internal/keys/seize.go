@@ -67,7 +67,7 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	}
 
 	// An active entity must stop first. Preempt denies its handler the extra time that a move would allow.
-	e := t.entries[s.key]
+	e := t.entries[s.key] // e.held reports that the key is active
 	if e != nil && e.held {
 		t.deactivateLocked(e)
 		t.holders[e].Preempt()

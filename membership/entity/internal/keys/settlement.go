@@ -80,18 +80,23 @@ func (t *Table) awaitsKeysLocked() bool {
 	return !t.barrier.settled() && t.mode.statesInMemory() && t.epoch.Ring.Has(t.config.Self)
 }
 
-// Status returns the host's reply to the node from. That node is either draining, or settling, which means making sure
-// that no other host still holds its keys.
+// Status returns the host's reply to a status request of the node from. That node is draining, or needs to know whether
+// other hosts still hold certain keys.
+//
+// A host that has gained keys settles them by a survey: two rounds of status requests to the other hosts. The survey is
+// valid only if no host's Generation changes between the rounds.
 func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status {
 	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	// A survey is this host's round of status requests. States may have passed through a draining host between two
-	// rounds, so a new drain invalidates the survey. The host also remembers the drain, for senders that must tell it
-	// from a crash.
+	// req.Drained is set if the caller is completing a drain. States may have passed through the caller between two
+	// rounds, so a new drain raises this host's generation. That invalidates the surveys in progress, both this host's
+	// own and those that ask it.
 	t.barrier.noteDrain(from, req.Drained)
-	if req.Drained != "" { // the caller is completing a drain
+
+	// Remember the drain for a while, for the senders that later ask whether the caller has drained or crashed.
+	if req.Drained != "" {
 		t.drained.note(req, time.Now())
 		t.drained.prune(t.epoch.Placement, time.Now())
 	}
@@ -100,18 +105,21 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 		Placement:  t.epoch.ID,
 		Instance:   t.config.Instance.Name,
 		Generation: t.barrier.generation,
-		Lists:      req.List,
-		Sending:    t.sendingLocked(from),
-		Drained:    time.Now().Before(t.drained[req.About]),
+		Lists:      req.List,                                // confirms a request for the owners of all held keys
+		Sending:    t.sendingLocked(from),                   // a draining caller must wait for what is in flight to it
+		Drained:    time.Now().Before(t.drained[req.About]), // whether the instance that req.About names has drained
 	}
 	if t.failover.waiting() {
-		// A member that is down may still hold states. Answer on its behalf, because the caller may not be waiting for
-		// it.
+		// A member has recently been declared down, and may still hold states. This host waits for it during the
+		// failover delay, but the caller may not know of it. So answer on its behalf, and tell the caller in Silent how
+		// much longer to wait.
 		s.Holds, s.Sending = true, true
 		s.Silent = t.failover.remaining()
 		return s
 	}
-	t.mode.report(&s, req, heldKeys{t, from}) // adds whether this host holds keys that the caller owns
+
+	// Add whether this host holds keys that the caller owns or, for req.List, which hosts own the keys that it holds.
+	t.mode.report(&s, req, heldKeys{t, from})
 	return s
 }
 

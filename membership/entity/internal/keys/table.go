@@ -157,9 +157,11 @@ func (t *Table) Apply(p *route.Placement) {
 		}
 	}
 
+	// The epoch continues unless the placement's ID has changed, the node has joined an older ring, or its standing has
+	// changed. The standing tells whether the node is standalone, out of its cluster, or evicted.
 	joinedOlderRing := p.JoinedOlderRing(old)
 	sameStanding := p.Alone == old.Alone && p.Out == old.Out && p.Evicted == old.Evicted
-	if p.ID == old.ID && sameStanding && !joinedOlderRing { // the epoch continues
+	if p.ID == old.ID && sameStanding && !joinedOlderRing {
 		return
 	}
 
@@ -180,6 +182,9 @@ func (t *Table) Apply(p *route.Placement) {
 	if !p.Out {
 		t.losses.abandoned = 0 // it counts the states discarded since the node left its cluster
 	}
+
+	// Keys may have new owners, or none. Queue their states for those owners, after stopping the entities that are
+	// active.
 	if p.Ring != old.Ring || p.Out {
 		t.reassignLocked()
 	}

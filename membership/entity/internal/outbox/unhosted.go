@@ -58,6 +58,8 @@ func (o *InStore) inspectsQueue() bool {
 // measureUnhosted returns the backlogs of the kinds that have rows but no host, as far as this host is responsible for
 // them. They are its part of membership.Cluster.Unhosted.
 func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
+	// Among the hosts that share a store, only one lists the kinds that have rows. That host adds them to o.unhosted,
+	// the set of candidates. The loop below removes the candidates that have a host or have no rows.
 	inspects := o.inspectsQueue()
 	var withRows []string // includes the kinds whose rows are not due yet, which no count shows
 	if inspects {
@@ -67,7 +69,8 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 		o.unhosted.add(withRows...)
 	}
 
-	responsible := inspects || !o.queue.HasLeases() // without leases, only its senders know of a kind
+	// A store without leases cannot list its kinds. Each host then measures the kinds to which it has sent messages.
+	responsible := inspects || !o.queue.HasLeases()
 	for _, kind := range o.unhosted.list() {
 		cause := o.checkHost(kind) // nil if the kind has a host
 		if !responsible || kind == o.Kind || cause == nil {

@@ -176,6 +176,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	began := time.Now()
 	var err error
 	if d.IsAlarm() {
+		// Counted is the time at which Retries was counted. The entity ignores that count for an alarm that is due
+		// later.
 		inv := protocol.Invocation{Retries: d.Attempts - 1, Counted: d.Added.UnixMicro(), Ticket: d.ticket}
 		_, err = delivery.InvokeAlarm(ctx, x.Routes.Alarm(x.Kind), d.Key, inv)
 	} else {
@@ -189,7 +191,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	}
 	d.ticket = 0
 
-	// A delivery that was refused for lack of a turn has not failed, and waits in its queue again.
+	// A delivery that was refused for lack of a turn has not failed. putBack returns it to the head of its queue,
+	// unless it has been dropped or the host has closed.
 	if errors.Is(err, protocol.ErrNoTurn) && x.putBack(d) {
 		return
 	}

@@ -24,6 +24,8 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		if size >= protocol.ParcelBytes {
 			break
 		}
+
+		// Alarms move with their keys instead. Outlasts reports an attempt in flight whose time limit exceeds waited.
 		if d.IsAlarm() || d.Dropped || d.Progress.Outlasts(waited) {
 			continue
 		}
@@ -37,7 +39,8 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		if policy.Classify(d.Err) == policy.Postponed {
 			m.Wait = max(time.Until(d.DueAgain), 0)
 		}
-		// Skip a message that does not fit. One that fits no parcel must be delivered by this host.
+		// Skip a message that does not fit, with room for the field Doubt that is set below. A message that fits no
+		// parcel must be delivered by this host.
 		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes {
 			continue
 		}

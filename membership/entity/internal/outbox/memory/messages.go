@@ -165,16 +165,17 @@ func (x *Dispatcher) AwaitReturns(context.Context) {}
 
 // Measure returns the backlog.
 func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
-	running := x.askRunning(x.Life)
+	running := x.askRunning(x.Life) // asks the receivers which handlers run; apply gives those rows StatusRunning
 	now := time.Now()
 
 	// add counts a row. It first sets the fields that a stored row would have, so that Row.Age applies the same rule in
-	// both modes.
+	// both modes. A waiting row is late since its creation, however often its receiver has refused it. A running row
+	// counts its attempt, as a lease does, and is late only if that attempt is not the first.
 	add := func(r store.Row) {
 		switch r = running.apply(r); r.Status {
-		case store.StatusWaiting: // it may have been refused many times
+		case store.StatusWaiting:
 			r.Due = r.Created
-		case store.StatusRunning: // as with a lease
+		case store.StatusRunning:
 			r.Due = now
 			r.Attempts++
 		}
@@ -221,10 +222,10 @@ func (x *Dispatcher) deliverMessage(ctx context.Context, d *Delivery) error {
 // fill even the higher limit of [Dispatcher.Send], and would then block the outbox permanently.
 func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	x.mu.Lock()
-	if d.HandedOver { // its failures are for the next host to report
+	if d.HandedOver { // a drain has passed the message to another host, which reports its failures
 		err = nil
 	}
-	x.finishLocked(d, took, err)
+	x.finishLocked(d, took, err) // records the error, and starts the receiver's next deliveries
 
 	// The message ends if it was dropped, if the host has closed, or if it is given up. Progress.Lost reports that it
 	// may have taken effect, and must not be repeated.

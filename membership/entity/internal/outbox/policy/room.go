@@ -70,7 +70,7 @@ func (r Room) Refill(l Load) bool {
 // free returns the number of further keys for which the host may lease rows. Reserve is the number of keys that it
 // leases for in advance, beyond those that can run at once. A slot is the right to run one handler under MaxDeliveries.
 func (r Room) free(l Load) (keys, reserve int) {
-	if l.Bytes >= MaxPoolBytes || r.Opens > 0 {
+	if l.Bytes >= MaxPoolBytes || r.Opens > 0 { // the host has no memory for a row, or may not lease one yet
 		return 0, 0
 	}
 
@@ -88,12 +88,16 @@ func (r Room) free(l Load) (keys, reserve int) {
 		keys = min(places-l.Running-l.Waiting, 2*places+maxStalled-l.Keys)
 	}
 
-	// With MaxRate, the reserve is the rows that may start within twice the horizon.
+	// With MaxRate, paced is the number of rows that may start within twice the horizon. The host holds that many
+	// waiting keys, plus the next to run, and the reserve cannot be greater than paced.
 	if r.Interval > 0 {
 		paced := int(min(2*r.Horizon()/r.Interval, maxReserve))
 		keys = min(keys, 1+paced-l.Waiting)
 		reserve = min(cmp.Or(reserve, paced), paced)
-		if r.MaxDeliveries-l.Running < reserve && l.Waiting == 0 { // the slots are the limit, and one is idle
+
+		// If no key waits, and fewer slots are free than the reserve, the slots limit the host instead of the rate.
+		// Report no reserve then, or Refill would leave a slot idle until half of the reserve was free.
+		if r.MaxDeliveries-l.Running < reserve && l.Waiting == 0 {
 			reserve = 0
 		}
 	}

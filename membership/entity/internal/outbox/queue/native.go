@@ -88,11 +88,15 @@ func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, er
 		err = r.read(ctx, d)
 	}
 
-	// While the host is full and ready rows wait, only new room can prompt their next read.
+	// Tell the caller when to call again. While the host is full and ready rows wait, a timer for them would be
+	// useless: the host calls again as soon as it has room.
 	p = Progress{Next: r.scheduled.Next(), Contended: r.contended, Upcoming: r.scheduled.Upcoming}
 	if d.Limit > 0 || !r.contended {
 		p.Next = policy.Earliest(p.Next, r.ready.Next())
 	}
+
+	// An idle queue is left to the poll that all kinds share, unless its reads are so slow that they would delay that
+	// poll.
 	p.Idle = r.ready.Idle() && r.scheduled.Idle() && !r.ready.Due() && !r.scheduled.Slow()
 	return p, err
 }
@@ -156,7 +160,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.ready.Observe(r.lap.from, time.Since(began)) // slow reads make the reads without a floor rarer
+	r.ready.Observe(r.lap.from, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 	if r.lap.began.IsZero() {
 		r.lap.began = now
 	}
@@ -166,7 +170,8 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
-	// Offer the rows, and move the cursor. Stale holds the changes for rows that have a position but are not due.
+	// Offer the rows, and move the cursor. A row is stale if it still has a position although it is no longer due. The
+	// variable stale holds the changes that remove those positions.
 	offered, stale := r.offer(decode(rows), now, d)
 	switch {
 	case offered < len(rows): // the host is full
@@ -174,7 +179,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.paged = true
 		r.cursor = rows[offered].Pos
 	case len(rows) == d.Limit: // the page is full
-		r.survey.notePage(rows) // many pages that end within one key's rows start a survey of the other keys
+		r.survey.notePage(rows) // if many pages end within one key's rows, a survey visits the other keys sooner
 		r.lap.paged = true
 		r.cursor = rows[len(rows)-1].Pos + 1
 	case len(arcs) < len(rest): // the read has covered only the first arcs
@@ -249,10 +254,11 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.scheduled.Observe(q.From, time.Since(began)) // slow reads make the reads without a floor rarer
+	r.scheduled.Observe(q.From, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 
-	// The floor may rise to shortly before now, except after a read from the newest end, which has not seen the oldest
-	// rows. Sort lowers it again for each due row.
+	// Raise the floor to Overlap before now. That margin covers the rows whose transactions have yet to commit. A read
+	// from the newest end has not seen the oldest rows, so it must not raise the floor. The call of r.sort below lowers
+	// the floor again to each due row.
 	if !q.Newest {
 		r.scheduled.Earliest = now.Add(-Overlap)
 	}
@@ -267,6 +273,8 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
 
 	var promoted []store.Row
+
+	// Write the positions. The promoted rows are then ready, so the cursor must pass over all positions once more.
 	if len(changes) > 0 {
 		promoted, err = r.table.Change(ctx, changes)
 		r.readAgain()

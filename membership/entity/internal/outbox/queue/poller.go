@@ -147,6 +147,8 @@ func (p *Poller) poll(leases store.Leases) {
 	// The floor is the earliest Due that a poll asks for. It lets the store skip the index entries of rows that were
 	// consumed long ago.
 	began, from := time.Now(), p.floor.From()
+
+	// The statement serves all watched kinds, so it gets the longest of their timeouts.
 	var timeout time.Duration
 	for _, w := range watches {
 		timeout = max(timeout, w.config.Timeout)
@@ -162,8 +164,9 @@ func (p *Poller) poll(leases store.Leases) {
 	}
 	ended := time.Now()
 
-	// Tell the floor how long the read took, and raise it to shortly before now. The loop below lowers it again to each
-	// row that was found, so that the next poll still sees the row.
+	// Tell the floor how long the read took, because slow reads without a floor must be rare. Then raise the floor to
+	// Overlap before now, which leaves a margin for rows whose transactions have yet to commit. The loop below lowers
+	// it again to each row that was found, so that the next poll still sees the row.
 	p.floor.Observe(from, ended.Sub(began))
 	p.floor.Earliest = now.Add(-Overlap)
 
@@ -180,7 +183,8 @@ func (p *Poller) poll(leases store.Leases) {
 		p.update(w, ended.Add(pollPatience))
 	}
 
-	// The poll has also read the store's clock, which spares the members their own measurement.
+	// The poll has shown that the store answers, and has read its clock. Tell the members, so that they can omit their
+	// own probes.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.members {

@@ -53,8 +53,8 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 
 		row := store.Decode(rows[0])
 
-		// This read serves only to get the store's time. An operator's clock may differ from the store's by more than
-		// the age of a new message.
+		// Held serves here only to get the store's time. mayBeRunning needs that time, because an operator's clock may
+		// differ from the store's by more than the age of a new message.
 		_, now, err := q.Held(ctx, store.HeldQuery{Keys: []string{row.Key}})
 		if err != nil {
 			return false, store.ReadError(err)
@@ -69,6 +69,8 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 			return q.config.Client.Retry(ctx, id)
 		}
 
+		// The change has no delay and no attempts, so it makes the row due now. It applies only if the row still has
+		// the Due and the attempts that were read.
 		changed, err := q.leases.Reschedule(ctx, []store.QueueChange{{ID: id, OldDue: row.Due, OldAttempts: row.Attempts}})
 		if err != nil || len(changed) > 0 {
 			return err == nil, store.WriteError(err)

@@ -102,6 +102,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		_ = q.checkSchema(life) // the read reports a store that fails
 	}
 
+	// If the store's clock has been set back, alarms may be due far too late. restoreAlarms then corrects one page of
+	// them.
 	restored, err := q.restoreAlarms(life, d.Share)
 	if err != nil {
 		q.Restart(policy.PollInterval)
@@ -122,7 +124,7 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 
 	// While the queue is idle, the shared poller watches it. The finder runs again only after a hint, or once a row is
 	// due.
-	polled := false
+	polled := false // the poller has found a due row, or has not reported in time
 	if s.watch != nil {
 		next := s.poller.nextRead(s.watch)
 		polled = !next.After(began)
@@ -142,8 +144,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	}
 	s.upcoming = p.Upcoming
 
-	// The queue has become idle, so hand it to the shared poller. The kind still reads by itself if no poll reports in
-	// time.
+	// The queue has become idle, so hand it to the shared poller. The watch allows the poller some time beyond p.Next.
+	// If no poll reports by then, the kind reads the queue itself.
 	if p.Idle && p.Next.After(time.Now()) {
 		s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: p.Next.Add(pollPatience - policy.PollInterval)}
 		s.poller.watch(s.watch)

@@ -18,7 +18,8 @@ import (
 func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ error) {
 	s := &q.search
 
-	// Unless a correction is in progress, begin one if the clock has been set back since the last call.
+	// s.delayed is the paged read of a correction in progress. If there is none, begin one if the store's clock has
+	// been set back since the last call.
 	if s.delayed == nil {
 		step := q.config.Client.TakeSetback()
 		if step == (store.Setback{}) {
@@ -26,9 +27,12 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 		}
 		q.config.Log.Warn("the clock of the entity store was set back; pending messages and retries can be late by that time",
 			"step", step.Size.Round(time.Second))
-		if !q.HasLeases() {
+		if !q.HasLeases() { // such a store has no methods to list and reschedule the rows
 			return false, nil
 		}
+
+		// Read the rows around the last time that the fast clock has shown. From is an absolute time, and Within counts
+		// from the corrected present. Overlap adds a small margin.
 		s.delayed = &Pager{Query: store.QueueQuery{
 			Kinds:  []string{q.config.Kind},
 			From:   step.From.Add(-policy.MaxEarlyDelay), // the hosts may have been behind

@@ -7,6 +7,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// The host normally reads its due rows in the order of their positions, which derive from the hashes of their keys. An
+// arc is a range of positions. The cursor is the position at which the next page begins, and a lap is one pass of the
+// cursor over all arcs of the host. The floor is the earliest Due that a read asks for, which spares the store the
+// index entries of rows that were consumed long ago.
+
 const (
 	// A survey begins after this many pages of one lap have ended in backlogs, and this much time, without
 	// a full host.
@@ -23,10 +28,10 @@ const (
 // It divides the host's share into as many arcs as fit into a statement, and passes a key of each with every
 // read. Positions are hashes, so the arcs have similar numbers of keys: 1,000 backlogs take about eight reads.
 type survey struct {
-	pages int       // that have ended in backlogs since the last pause
-	since time.Time // of the first of those
-	from  time.Time // the floor
-	rest  []store.Arc
+	pages int         // that have ended in backlogs since the last pause
+	since time.Time   // of the first of those
+	from  time.Time   // the floor of the survey's reads
+	rest  []store.Arc // the arcs that the survey has yet to read
 }
 
 // notePage counts a full page of the cursor if it has ended in a backlog.
@@ -48,11 +53,12 @@ func (s *survey) due() bool {
 	return s.pages >= surveyPages && time.Since(s.since) >= surveyInterval
 }
 
-// readSurvey makes the next read of the survey, and offers its rows. The survey's field rest holds the arcs, or ranges
-// of positions, that it has yet to read.
+// readSurvey makes the next read of the survey, and offers its rows to the host. It leaves the cursor where it is.
 func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	s := &r.survey
-	if len(s.rest) == 0 { // a new survey begins
+
+	// Begin a new survey, unless one has arcs left to read. All of its reads use the same floor.
+	if len(s.rest) == 0 {
 		s.rest = r.arcs
 		s.from = r.ready.From()
 	}
@@ -71,10 +77,13 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 	if err != nil {
 		return err
 	}
-	r.ready.Observe(s.from, time.Since(began)) // slow reads make the reads without a floor rarer
+	r.ready.Observe(s.from, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 
-	// If the host has become full, the next read begins at the first refused row.
-	offered, _ := r.offer(decode(rows), now, d) // the cursor removes the stale positions
+	// The second result of offer lists the rows that still have a position although they are no longer due. The survey
+	// ignores them, because the cursor's own read finds them too, and removes their positions.
+	offered, _ := r.offer(decode(rows), now, d)
+
+	// If the host has become full, the survey pauses. It later continues at the first row that the host has refused.
 	if offered < len(rows) {
 		r.noteFull()
 		s.rest = remainingArcs(s.rest, rows[offered].Pos, nil)

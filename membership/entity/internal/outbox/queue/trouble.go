@@ -120,6 +120,9 @@ func (q *Queue) activeRows(ctx context.Context, path Path, kind string) (rows []
 			}
 		}
 	}
+
+	// A store without the status columns does not show which rows are undeliverable. MarkUndeliverable adds that from
+	// the records that the hosts keep for such a store.
 	return rows, q.MarkUndeliverable(ctx, kind, rows)
 }
 

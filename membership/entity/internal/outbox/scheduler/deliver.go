@@ -123,7 +123,8 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			return
 		}
 
-		// If the entity is running a call, the task may wait for long, so another key may get its slot meanwhile.
+		// If the entity is running a call, the task may wait for long, so another key may get its slot meanwhile. Slots
+		// matter only if Limits.Enforced is set, which means that MaxDeliveries limits the running handlers.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}
@@ -231,7 +232,8 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		return
 	}
 
-	// Record the error for the operator's listings. If the row is blocked, BlockedReturn tells when to expect it again.
+	// Record the error for the operator's listings. A blocked row is one that has failed through a fault of the host
+	// instead of its handler. BlockedReturn tells when to expect such a row again.
 	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
 
 	// This verdict only chooses the log message. The row's next state is decided below, by endingLocked.
@@ -252,6 +254,9 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.endRunLocked(t)
 	s.removeLocked(t)
 	s.drops.endRun(t.ID, err) // an operator's drop of this alarm must not apply to a later one
+
+	// A successful run has consumed its row. Any other row goes back to the queue, with the status and the delay that
+	// endingLocked chooses.
 	if err != nil || early > 0 {
 		s.returnLocked(s.endingLocked(t, early, err))
 	}

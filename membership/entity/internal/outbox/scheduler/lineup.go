@@ -10,6 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// A suspect is a row whose host crashed while holding it. The culprit is the row whose handler causes the crashes.
+// Scheduler.suspects.waiting holds the suspects that this host has postponed, and has yet to start.
+
 // lineupCrashes is the count of crashes that the rows of a lineup have in the store.
 const lineupCrashes = store.MaxCrashes - 2
 
@@ -73,7 +76,8 @@ func (s *Scheduler) takeLineupLocked(b *batch) bool {
 		return false
 	}
 
-	// The first row of a group must wait until no other suspect runs. The others then start with it.
+	// The first row of a group must wait until no other suspect runs. The others then start with it. The variable limit
+	// is the number of suspects that may run at once, including this one.
 	for _, id := range l.group {
 		row, limit := all.waiting[id], 1
 		switch {

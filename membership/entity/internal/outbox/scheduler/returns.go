@@ -11,6 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// A task is a row that this host holds, usually under a lease, which keeps other hosts from taking the row. To return a
+// row is to end its lease in the store. Scheduler.returns holds the returns that have yet to be written.
+
 const (
 	// returnTimeout is how long a host keeps trying to return a row. One that it gives up counts as crashed.
 	returnTimeout = time.Hour
@@ -150,8 +153,10 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 	defer s.config.Schedule.Wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.surplus = append(turns, s.surplus...)
+	s.surplus = append(turns, s.surplus...) // the next read passes these rows to the queue
 
+	// A change that stays in s.returns is sent again. Each of the last three cases prompts a read of the queue, so that
+	// the row need not wait for the next poll.
 	for id, e := range batch {
 		e.sending = false
 		switch {
@@ -165,6 +170,8 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 			s.expectLocked(e.again)
 		case s.owns(p, e.Key): // it is due now, at this host
 			s.hints.Enqueued = true
+
+			// The row has its old Due again, which may be earlier than the reads of the queue now reach.
 			if due := e.origin.Due; !due.IsZero() {
 				s.hints.Restored = policy.Earliest(due, s.hints.Restored)
 			}

@@ -18,7 +18,8 @@ import (
 // So once a row has waited for leasedWait, the host returns the rows that it took last. The queue offers them again
 // before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
-	// line has the first row of each key that is leased, and waits for a turn.
+	// line has the first task of each key that waits for a turn under MaxDeliveries or MaxRate at this host, and has a
+	// lease. It omits the suspects of crashes, which start by their own rules.
 	var line []*task
 	var longest time.Duration
 	for _, t := range heads {
@@ -30,14 +31,20 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	// Count is the number of keys to give up. FreeKeys is negative by the number of keys beyond the host's room. The
 	// first key in line stays, because a key that is often busy with calls gets a slot only by waiting for it.
 	count := min(-s.room().FreeKeys(s.load), len(line)-1)
-	if s.separated(s.router.Placement()) { // each of the rows holds its key against calls
+
+	// Separated instances share the store but cannot reach each other. Among them, each leased row blocks the calls to
+	// its key at the other instances, so give up all keys.
+	if s.separated(s.router.Placement()) {
 		count = len(line)
 	}
-	if count <= 0 || longest < s.leasedWait() { // the estimate varies, and a return costs two writes
+
+	// The estimate of the room varies, and a return costs two writes. So act only after a row has waited for long.
+	if count <= 0 || longest < s.leasedWait() {
 		return
 	}
 
-	// Return all unstarted rows of the keys that came last.
+	// Return all unstarted rows of the keys that came last. Serial numbers give the order in which the host took the
+	// tasks. Only a key's first task and its alarm keep their turns.
 	slices.SortFunc(line, func(a, b *task) int { return cmp.Compare(a.serial, b.serial) })
 	surplus := make(map[*lane]bool, count)
 	for _, t := range line[len(line)-count:] {

@@ -104,6 +104,9 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	if graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace); expired && now.Before(graceEnds) {
 		return queue.Ignored
 	}
+
+	// If the statement that leased this row has failed, the store may still have applied it. The host then never
+	// started the row, so the expiry is no crash, and undo restores the row's previous state.
 	if undo := s.unconfirmed.take(header, now); undo != nil {
 		s.returnLocked(undo)
 		return queue.Ignored
@@ -120,6 +123,9 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	case s.config.Turnstile.acquitting(): // the culprit is known, so the earlier crashes were not this row's
 		c.Crashes = 1
 	}
+
+	// The longer the suspects wait without a crash, the more of them may run at once. Restart that time after a new
+	// crash, and with the first suspect.
 	if expired || len(s.suspects.waiting) == 0 {
 		s.suspects.since = time.Now()
 	}
@@ -162,7 +168,7 @@ func (s *Scheduler) takeSuspects() {
 	// They wait while a lineup runs, which is a binary search for the row that causes the crashes.
 	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
-		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {
+		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) { // it has started, or its key has moved
 			delete(all.waiting, row.ID)
 			continue
 		}

@@ -9,6 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
+// A task is a row that this host holds. Its lease postpones the row's Due by one term, so that no other host takes the
+// row meanwhile. A notice passes a new message directly from its sender, and so without a lease.
+
 const (
 	// tendInterval is the time between two inspections of the tasks.
 	tendInterval = 250 * time.Millisecond
@@ -72,19 +75,23 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	s.unconfirmed.prune(now)
 	s.conflicts.prune(s.byID, now)
 
-	// A key whose first row is slow to reach its handler is stalled, which frees its slot for another key. A key whose
-	// handler runs for too long is overdue. It keeps its slot, but the host leases no reserve for that slot.
+	// A slot is the right to run one handler under MaxDeliveries. A key whose head is slow to reach its handler is
+	// stalled, which frees its slot for another key. A key whose handler runs for too long is overdue. It keeps its
+	// slot, but the host leases no rows in advance for that slot.
 	heads := s.headsLocked()
 	room := s.room()
 	for l, head := range heads {
-		if head.stage <= sent && !l.stalled && now.Sub(head.since) >= tendInterval {
+		if head.stage <= sent && !l.stalled && now.Sub(head.since) >= tendInterval { // in its lane, or in the mailbox
 			s.stallLocked(l)
 		}
 		if head.stage == running && !l.overdue && room.Overdue(s.load, now.Sub(head.since)) {
 			s.updateLocked(l, func() { l.overdue = true })
 		}
 	}
-	if s.config.Queue.HasLeases() { // a claim cannot be returned
+
+	// Give back the rows that have waited too long, behind their own key or for a slot. A store without leases cannot
+	// take a row back.
+	if s.config.Queue.HasLeases() {
 		s.trimLocked(heads, now)
 		s.releaseSurplusLocked(heads, now)
 	}
@@ -93,7 +100,7 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	maps.DeleteFunc(s.lanes, func(key string, l *lane) bool {
 		unused := l.rows() == 0 && !l.used
 		l.used = false
-		if unused {
+		if unused { // s.behind refers to lanes too
 			delete(s.behind, key)
 		}
 		return unused
@@ -196,8 +203,10 @@ func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time
 			if t.lane == nil && s.returns[t.ID] == nil { // it was released while it had no lease to return
 				s.returnLocked(&ending{task: t})
 			}
-		case t.lease == n.lease: // otherwise the search has leased the row again
-			t.lease.expires = time.Now().Add(s.term() * 3 / 4) // another try comes before the lease ends
+		case t.lease == n.lease: // otherwise considerLocked has leased the row again
+			// A task that has started continues. Its row may only be locked, so set the expiry such that inspect
+			// tries again after a quarter of the term.
+			t.lease.expires = time.Now().Add(s.term() * 3 / 4)
 			lost[t] = true
 		}
 	}
