@@ -16,7 +16,8 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 		return nil
 	}
 
-	// Record the link, and find out from its handshake how the peer's ring relates to this node's.
+	// Record the link, and find out from its handshake how the peer's ring relates to this node's. The second argument
+	// says that the peer is expected to be in this ring: its ID is a member's, and has a liveness record.
 	id := link.Node()
 	listed, heard := c.lists(id)
 	rel := c.identities.Track(link, listed && heard)

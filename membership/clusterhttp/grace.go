@@ -66,7 +66,7 @@ func (h *Handler) watchAgreement() {
 		// Check whether the members agree. If they do, wait for a change of the view, or for a probe that finds a
 		// disagreement. A change starts the grace period, because agreement is unconfirmed until the next check.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
-		agree := !out && h.waiting(context.Background()) == ""
+		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
 		if h.grace.record(time.Now(), agree); agree {
 			select {
 			case <-updated:

@@ -63,9 +63,9 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 
 	// Plan the sends. A local server gets a send of its own, and the remote ones are grouped by node.
 	for i, ref := range refs {
-		ep, name, node, err := find(k, ref)
+		ep, name, node, err := find(k, ref) // ep is nil unless the server is on this node
 		if err == nil && ep == nil {
-			err = checkText(name)
+			err = checkText(name) // an invalid name must not fail the frame that it would share
 		}
 		switch one := refs[i : i+1]; {
 		case intercepted:

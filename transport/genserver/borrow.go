@@ -52,6 +52,8 @@ func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, 
 	if from.call == nil {
 		return nil, nil
 	}
+
+	// Encode into the server's reusable buffer. AppendPlain is a fast path for simple types.
 	s := from.to
 	if s.reply, ok = wire.AppendPlain(s.reply[:0], rep); !ok {
 		if s.reply, err = appendValue(s.ep.k, s.reply[:0], rep, false); err != nil {

@@ -7,6 +7,9 @@ package genserver
 // and statistics therefore see each request once, at the child, and the parent's stop does not wait for a slow child.
 //
 // A local call to an idle parent takes a shortcut: the caller finds the child itself. See callChild.
+//
+// An endpoint has a server's name and mailbox. An item is a queued message. Its request, if it has one, tracks a call's
+// deadline and reply, or carries a cast's trace.
 
 import (
 	"cmp"
@@ -81,7 +84,7 @@ func (cs *Children) callChild(ctx context.Context, event string, value any, lane
 	}
 
 	// Leave every failure to the parent, which reports it.
-	r := cs.routeOf(event, transport.RoleNode)
+	r := cs.routeOf(event, transport.RoleNode) // a local caller has the role of a node
 	if r == nil {
 		return localCall{}, false, nil
 	}

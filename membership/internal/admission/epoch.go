@@ -11,6 +11,9 @@ import (
 // This file has the rules for a node that meets a later epoch. A collection deletes old tombstones, and begins a new
 // epoch. An invitation is a Meet or a Welcome: in.Self is the sender's entry for itself, and in.Peer is its entry for
 // this node. A ring adopts the epoch of an unrelated ring in order to merge with it; see [Adoption].
+//
+// A tombstone is an entry that puts a node out of the ring. To fence a node is to reject its data, and to send it its
+// tombstone.
 
 // CatchUp decides how a node enters the epoch of an invitation.
 func (f *Facts) CatchUp(in Invitation) (v Verdict) {

@@ -19,6 +19,10 @@ import (
 //
 // In an invitation, which is a Meet or a Welcome, in.Self is the sender's entry for itself, and in.Peer is its entry
 // for this node. A collection deletes old tombstones, and begins a new epoch.
+//
+// A ring gets a random ID when it is founded, and a merged ring has the IDs of both parts. The table has an entry for
+// each ring ID. A ring that merges with an unrelated ring of a later epoch skips to that epoch, and so skips its
+// collections. That is an adoption, and the entries of its ring IDs record it.
 
 // A Census counts the members on a node's side of a partition.
 type Census struct {
@@ -95,16 +99,16 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 }
 
 // ContestInvitation decides whether to contest a Meet or Welcome, as one from the other side of a fork. The verdict is
-// normally Contest or Accept. It is Ignore if the decision needs the entry of a common ring ID, and the invitation
-// lacks that entry.
+// normally Contest or Accept. It is Ignore if the invitation names a ring ID that both nodes have, but lacks the entry
+// of that ID, which the decision needs.
 func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
 	case f.incomplete(in):
-		// The missing entry may record that the sender adopted its epoch in a merge. Without that record, the merge
-		// looks like collections that this node has missed. The sender repeats the invitation.
+		// The missing entry may record an adoption. Without that record, the sender's later epoch looks like
+		// collections that this node has missed. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	}
 
@@ -115,8 +119,11 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	next := later && f.follows(in.Epoch) // accepting would merge the deleted tombstones
 	gap := later && !next                // accepting would drop the tables
 
-	// deleted is the tombstone of this node that the sender's last collection has deleted, if any. unaffected holds the
-	// ring IDs whose operations the sender's collections cannot have outdated.
+	// deleted is the tombstone of this node that the sender's last collection has deleted, if any.
+	//
+	// unaffected lists those of this node's ring IDs that the sender's ring lacks, or has gained by an adoption. The
+	// sender's collections cannot have deleted anything that was written under them. There are some if this node's ring
+	// has merged an outdated copy of the sender's ring with a third ring.
 	own, deleted, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
 
 	switch {
@@ -134,7 +141,9 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		// side is known.
 		return rule("diverged", Contest)
 	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):
-		// Nodes that lag do not become a side by merging with another ring.
+		// This node has missed collections (gap), and has not put the sender out. Its ring has merged with a third ring
+		// (unaffected), and its side is no self-sufficient majority without that ring's members. So it merely lags: the
+		// members that the merge has added must not make it count as a side of a fork.
 		return rule("merged-with-outdated", Accept)
 	case gap && in.Peer.Hash() != own.Hash():
 		// If this node merely lagged, the sender would have the same entry for it. So the sender has forgotten it or

@@ -38,8 +38,8 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 // handleNotMember merges a member's claim that this node is out. The node may still be a member after the merge, by an
 // operation that the sender has missed. It then replies with its merged entry.
 func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember, out *effect.Output) {
-	// The sender no longer trusts this node, so the link loses its agreement. That must happen last, because the rules
-	// below read the agreement to tell which side of a fork the sender is on.
+	// The sender no longer trusts this node, so Disagree clears the mark that the sender replicates this node's tables.
+	// That must happen last, because the rules below read the mark to tell which side of a fork the sender is on.
 	defer n.mesh.Disagree(from)
 	f := n.facts(now)
 	switch f.NotMember(from, m).Action {
@@ -53,7 +53,7 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 
 	// A claim from the other side of a fork is answered, and not merged.
 	if f.ContestsNotMember(from, m.Entry) {
-		n.contest(now, from, occasion{}, out)
+		n.contest(now, from, occasion{}, out) // sends a Fork message, by which the two sides compare their sizes
 		return
 	}
 

@@ -12,6 +12,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/timer"
 )
 
+// This file takes a node out of its ring at its own request. The node writes a tombstone, which is an entry that puts
+// it out, and announces that to the members. In a sparse mesh it has links to only a few of them. The author is the
+// name under which the node numbers its writes.
+
 // leaving is the state of a Leave in progress.
 type leaving struct {
 	ticket message.Ticket

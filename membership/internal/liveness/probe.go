@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file probes other nodes. The local health multiplier rises while this member itself seems slow, and stretches
+// its timeouts. The round clock is a count of Periods that the members keep in step through their pings and acks.
+
 const (
 	helpersMax = 3  // members that are asked to probe an unresponsive node
 	slackMax   = 3  // extra probe timeouts that a flapping node gets at most
@@ -292,7 +295,7 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 			out.Dials = append(out.Dials, p.node) // the link may be dead
 		}
 	}
-	d.learnAll(m.Recs, out)
+	d.learnAll(m.Recs, out) // merges the records that the ack carries
 }
 
 // handleNack records that a helper is reachable, although the target did not answer it.

@@ -11,6 +11,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/timer"
 )
 
+// This file opens and closes the links to members. A neighbor, or wanted peer, is a member to which this node maintains
+// a link. In a full mesh that is every member, and in a sparse mesh only a few. The driver is the code that executes
+// the link operations in out. A peer is kept while the driver has been asked to maintain its link. A member is absent
+// while it is down or stopped.
+
 // openingMax limits concurrent dials, so that a node that joins a large ring does not connect
 // to all of its peers at once.
 const openingMax = 4
@@ -92,7 +97,7 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	default:
 		p.openAt = now.Add(m.cfg.Period + time.Duration(m.rng.Int64N(int64(m.cfg.Period))))
 	}
-	p.intent = scheduled
+	p.intent = scheduled // openLinks dials it when it is due
 	m.next = timer.Earlier(m.next, p.openAt)
 }
 

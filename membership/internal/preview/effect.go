@@ -32,7 +32,6 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 	// A store whose nodes are all down cannot report. Note each such store from which x removes a node.
 	announcers := Announcers(members)
 	for _, name := range Unavailable(members, stores) {
-
 		// The store's replication factor is unknown, and the layout's would mislead. 0 means that none is known.
 		copies = 0
 		if slices.ContainsFunc(announcers[name], removed) {

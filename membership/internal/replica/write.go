@@ -12,6 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
+// This file prepares the node's own changes to the table. The author is the name under which the node numbers and signs
+// its operations. A collection deletes old tombstones, which are the entries of former members, and begins a new epoch.
+
 // A Write is a command's entries, and the callback to run once they are saved.
 type Write struct {
 	Seq     uint64 // of the Save that has them
