@@ -82,7 +82,7 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 		return err
 	}
 
-	// InGroup makes the enqueues of one kind share a single connection while they wait for a lock.
+	// Once an enqueue has timed out on a lock, InGroup makes the kind's enqueues share one connection until one succeeds.
 	err := e.Write(InGroup(ctx, messages[0].Kind), messages)
 	if err != nil && e.Schema != nil {
 		e.Schema.Expire() // the failure may be due to a change of the schema

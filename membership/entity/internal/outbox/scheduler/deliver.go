@@ -232,8 +232,8 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		return
 	}
 
-	// Record the error for the operator's listings. A blocked row is one that has failed through a fault of the host
-	// instead of its handler. BlockedReturn tells when to expect such a row again.
+	// Record the error for the operator's listings. A blocked row is one whose delivery has failed outside its handler,
+	// as when its entity cannot start. BlockedReturn tells when to expect such a row again.
 	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
 
 	// This verdict only chooses the log message. The row's next state is decided below, by endingLocked.
