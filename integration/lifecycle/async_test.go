@@ -28,7 +28,12 @@ var causes = []struct {
 	{"timer>cast", func(x *subject, f task) { x.timer("do", x.casting("subject", f)) }},
 	{"timer>async>cast", func(x *subject, f task) { x.timer("async", x.casting("subject", f)) }},
 	{"timer>async>call", func(x *subject, f task) {
-		x.timer("async", func(ctx context.Context) { _ = x.call(ctx, "subject", f) })
+		x.timer("async", func(ctx context.Context) {
+			_ = x.call(ctx, "subject", f)
+
+			// The call times out just as a stop ceases to wait for this function, and either could come first.
+			sleep(ctx, ms)
+		})
 	}},
 	{"timer>async>cast>async>cast", func(x *subject, f task) { x.timer("async", x.casting("async", x.casting("subject", f))) }},
 }
