@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -15,17 +16,18 @@ const unseeded = "the order in which goroutines run, the case that a select take
 // alsoUnseeded names the schedule's own inputs that its seed does not determine, if it has any.
 func KeepHistory(t testing.TB, history string, alsoUnseeded ...string) {
 	t.Helper()
-	text := fmt.Sprintf("%s\n%s\nThe seed does not determine %s.\n", t.Name(), history, unseeded)
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s\n%s\nThe seed does not determine %s.\n", t.Name(), history, unseeded)
 	for _, input := range alsoUnseeded {
-		text += fmt.Sprintf("Nor does it determine %s.\n", input)
+		fmt.Fprintf(&text, "Nor does it determine %s.\n", input)
 	}
-	t.Log(text)
+	t.Log(text.String())
 
 	name := regexp.MustCompile(`\W+`).ReplaceAllString(t.Name(), "-")
 	f, err := os.CreateTemp("", "clusterluck-"+name+"-*.txt")
 	if err == nil {
 		defer f.Close()
-		_, err = f.WriteString(text)
+		_, err = f.WriteString(text.String())
 	}
 	if err != nil {
 		t.Logf("cannot keep the history: %v", err)
