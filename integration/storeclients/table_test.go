@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"text/tabwriter"
@@ -24,7 +25,9 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	testenv.PreferOneCPU()
+	// How fast the windows of a new connection grow depends on how the sender's goroutines interleave. On several
+	// threads, large values would take one more round trip in some runs.
+	runtime.GOMAXPROCS(1)
 	testenv.Main(m)
 }
 
