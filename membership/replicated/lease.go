@@ -90,11 +90,17 @@ func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) 
 	q.Lease = &lease
 
 	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait.
-	call := delayedContext{l.ctx, make(chan struct{})}
-	stop := context.AfterFunc(l.ctx, func() { time.AfterFunc(time.Until(end), func() { close(call.done) }) })
+	call, cancel := context.WithCancelCause(context.WithoutCancel(l.ctx))
+	defer cancel(nil)
+	stop := context.AfterFunc(l.ctx, func() { time.AfterFunc(time.Until(end), func() { cancel(l.ctx.Err()) }) })
 	defer stop()
 
-	reply, err := g.call[keyReply](call, answerTimeout, op, q)
+	// The caller's deadline still applies, because no lease outlasts it.
+	timeout := answerTimeout
+	if deadline, ok := l.ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline))
+	}
+	reply, err := g.call[keyReply](call, timeout, op, q)
 	switch {
 	case err == nil:
 		g.noteClocks(reply.Clocks, time.Since(sent))
@@ -102,24 +108,6 @@ func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) 
 		time.Sleep(time.Until(end)) // the member may yet read the key
 	}
 	return reply, err
-}
-
-// A delayedContext ends when done is closed, which must follow the end of its parent. A timer of its own would not
-// do: it could fire just before that of the parent, and the call would then fail without the caller's error.
-type delayedContext struct {
-	context.Context
-	done chan struct{}
-}
-
-func (c delayedContext) Done() <-chan struct{} { return c.done }
-
-func (c delayedContext) Err() error {
-	select {
-	case <-c.done:
-		return c.Context.Err()
-	default:
-		return nil
-	}
 }
 
 // A memberClock is the last reading that a caller has received from a member.

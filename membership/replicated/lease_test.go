@@ -28,13 +28,13 @@ func TestLateWriteOfAClientKeepsALaterValue(t *testing.T) {
 	}
 	tests := []struct {
 		delay, giveUp time.Duration
-		cancels       bool // and has no deadline
+		want          error // with context.Canceled, the caller has no deadline
 	}{
-		{700 * ms, time.Second, false}, // only the second attempt is late
-		{1500 * ms, time.Second, false},
-		{200 * ms, 100 * ms, false},
-		{200 * ms, 100 * ms, true},
-		{700 * ms, 100 * ms, true},
+		{700 * ms, time.Second, context.DeadlineExceeded}, // only the second attempt is late
+		{1500 * ms, time.Second, context.DeadlineExceeded},
+		{200 * ms, 100 * ms, context.DeadlineExceeded},
+		{200 * ms, 100 * ms, context.Canceled},
+		{700 * ms, 100 * ms, context.Canceled},
 	}
 	scenario(t, 3, func(c *cluster) {
 		node, member := c.AddClient("client"), c.ownerOf("k")
@@ -45,11 +45,11 @@ func TestLateWriteOfAClientKeepsALaterValue(t *testing.T) {
 					c.ok(s.Set(c.Context(), "k", []byte("first")))
 					c.delayLink("client", member, tt.delay)
 					ctx := c.within(tt.giveUp)
-					if tt.cancels {
+					if tt.want == context.Canceled {
 						ctx = c.canceledAfter(tt.giveUp)
 					}
-					if err := write(ctx, s); err != nil && !errors.Is(err, ctx.Err()) {
-						c.Errorf("%s, %+v: got %v, want %v", op, tt, err, ctx.Err())
+					if err := write(ctx, s); err != nil && !errors.Is(err, tt.want) {
+						c.Errorf("%s, %+v: got %v", op, tt, err)
 					}
 					c.ok(c.store("n1").Set(c.Context(), "k", []byte("later")))
 
@@ -57,6 +57,43 @@ func TestLateWriteOfAClientKeepsALaterValue(t *testing.T) {
 					c.delayLink("client", member, 0)
 					c.wantAmong("k", "later")
 				}
+			}
+		}
+	})
+}
+
+// A slowTimerContext ends only some time after its deadline, as any context can on a busy machine.
+type slowTimerContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c slowTimerContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+// The transport has its own timer for the deadline of a call, which can fire before the context's timer.
+func TestRequestThatOutlastsItsDeadlineSaysSo(t *testing.T) {
+	requests := map[string]func(context.Context, *Store) error{
+		"Set":   func(ctx context.Context, s *Store) error { return s.Set(ctx, "k", nil) },
+		"Clear": func(ctx context.Context, s *Store) error { return s.Clear(ctx, "k") },
+		"Get": func(ctx context.Context, s *Store) error {
+			_, _, err := s.Get(ctx, "k")
+			return err
+		},
+		"Import": func(ctx context.Context, s *Store) error {
+			_, err := s.Import(ctx, Entry{Key: "k", Values: []Value{{}}}, false)
+			return err
+		},
+	}
+	scenario(t, 3, func(c *cluster) {
+		client := c.addClient("client")
+		c.ok(client.Set(c.Context(), "k", nil))
+		for _, member := range []string{"n1", "n2", "n3"} {
+			c.delayLink("client", member, 300*ms)
+		}
+		for name, request := range requests {
+			ctx := slowTimerContext{c.within(200 * ms), time.Now().Add(100 * ms)}
+			if err := request(ctx, client); !errors.Is(err, context.DeadlineExceeded) {
+				c.Errorf("%s: got %v, want an error that matches context.DeadlineExceeded", name, err)
 			}
 		}
 	})
