@@ -244,7 +244,3 @@ func lowestKey(parts []disk.ListReply) (stored []byte, hash uint64) {
 	}
 	return stored, hash
 }
-
-func (m *member) handleList(at views.Fence, q disk.ListRequest) (disk.ListReply, error) {
-	return m.disk.List(at, q, m.now())
-}

@@ -32,8 +32,9 @@ type ListReply struct {
 	Next    []byte   // where the rest of the range starts
 }
 
-// List returns the first page of the keys that q asks for. now is the node's clock.
-func (d *Disk) List(at views.Fence, q ListRequest, now uint64) (reply ListReply, err error) {
+// List returns the first page of the keys that q asks for.
+func (d *Disk) List(at views.Fence, q ListRequest) (reply ListReply, err error) {
+	now := d.now()
 	keys := make([]byte, 0, 32*PageKeys) // one buffer for many keys
 	reply.Keys, reply.Hashes, reply.Lapsed = make([][]byte, 0, PageKeys), make([]uint64, 0, PageKeys), make([]bool, 0, PageKeys)
 
