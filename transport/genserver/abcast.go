@@ -67,15 +67,16 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 		if err == nil && ep == nil {
 			err = checkText(name) // an invalid name must not fail the frame that it would share
 		}
-		switch one := refs[i : i+1]; {
+		thisRef := refs[i : i+1] // a slice, because a part of a fanout can have several names
+		switch {
 		case intercepted:
 			// Interceptors must see each cast by itself. Remove the RequestError around its error, because the RefError
 			// already has the reference.
-			f.add(one, "", func() error { return errors.Unwrap(Cast(ctx, k, ref, event, req)) })
+			f.addRef(thisRef, func() error { return errors.Unwrap(Cast(ctx, k, ref, event, req)) })
 		case err != nil:
-			f.add(one, "", func() error { return err })
+			f.addRef(thisRef, func() error { return err })
 		case ep != nil:
-			f.add(one, "", func() error { return ep.cast(ctx, event, req, laneNormal) })
+			f.addRef(thisRef, func() error { return ep.cast(ctx, event, req, laneNormal) })
 		default:
 			if byNode[node] == nil {
 				nodes = append(nodes, node)
@@ -86,25 +87,7 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 	if len(nodes) == 0 {
 		return f.run()
 	}
-
-	// Encode the request once for all remote nodes. The body is valid only inside the function, so all sends run there.
-	var failures error
-	err := withBody(ctx, k, Message{Event: event, Value: req}, func(out transport.Message) error {
-		for _, node := range nodes {
-			f.addFrames(ctx, k, node, byNode[node], out)
-		}
-		failures = f.run()
-		return nil
-	})
-	if err == nil {
-		return failures
-	}
-
-	// The request cannot be encoded, but local servers may still accept it.
-	for _, node := range nodes {
-		f.add(byNode[node], node, func() error { return err })
-	}
-	return f.run()
+	return f.runWithRemote(ctx, k, nodes, byNode, Message{Event: event, Value: req})
 }
 
 // A fanout holds the sends of one [Abcast]. The caller's goroutine makes them in order, because a
@@ -131,6 +114,9 @@ func (f *fanout) add(names []string, node string, send func() error) {
 	f.parts = append(f.parts, fanoutPart{names: names, node: node, send: send})
 }
 
+// addRef adds the send to one server. ref has the server's complete reference as its only element.
+func (f *fanout) addRef(ref []string, send func() error) { f.add(ref, "", send) }
+
 // addFrames adds the casts to the servers of a remote node, in as few frames as possible.
 func (f *fanout) addFrames(ctx context.Context, k Kernel, node string, names []string, out transport.Message) {
 	perFrame := wire.DstsMax
@@ -140,6 +126,29 @@ func (f *fanout) addFrames(ctx context.Context, k Kernel, node string, names []s
 	for part := range slices.Chunk(names, perFrame) {
 		f.add(part, node, func() error { return k.CastMulti(ctx, node, part, out) })
 	}
+}
+
+// runWithRemote is like run, but first adds the casts of m to the remote servers, whose names byNode lists for each of
+// nodes.
+func (f *fanout) runWithRemote(ctx context.Context, k Kernel, nodes []string, byNode map[string][]string, m Message) error {
+	// Encode the request once for all remote nodes. The body is valid only inside the function, so all sends run there.
+	var failures error
+	encodeErr := withBody(ctx, k, m, func(out transport.Message) error {
+		for _, node := range nodes {
+			f.addFrames(ctx, k, node, byNode[node], out)
+		}
+		failures = f.run()
+		return nil
+	})
+	if encodeErr == nil {
+		return failures
+	}
+
+	// The request cannot be encoded, but local servers may still accept it.
+	for _, node := range nodes {
+		f.add(byNode[node], node, func() error { return encodeErr })
+	}
+	return f.run()
 }
 
 // run sends all parts, and returns their failures as [RefErrors], or nil.

@@ -37,7 +37,8 @@ func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, 
 	body, ok := wire.ParseBytes(encoded)
 	if !ok {
 		var err error
-		if body, err = decode[[]byte](encoded); err != nil {
+		body, err = decode[[]byte](encoded)
+		if err != nil {
 			return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
 	}
@@ -55,8 +56,10 @@ func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, 
 
 	// Encode into the server's reusable buffer. AppendPlain is a fast path for simple types.
 	s := from.to
-	if s.reply, ok = wire.AppendPlain(s.reply[:0], rep); !ok {
-		if s.reply, err = appendValue(s.ep.k, s.reply[:0], rep, false); err != nil {
+	s.reply, ok = wire.AppendPlain(s.reply[:0], rep)
+	if !ok {
+		s.reply, err = appendValue(s.ep.k, s.reply[:0], rep, ofCall)
+		if err != nil {
 			return nil, badReply(err)
 		}
 	}

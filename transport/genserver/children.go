@@ -146,7 +146,7 @@ func (cs *Children) attach() error {
 	if ep.family == nil {
 		ep.family = &family{members: make(map[*keyedChild]struct{}), forwarded: make(map[callID]forwarding)}
 	}
-	if ep.inc == s { // an abandoned init function may get here late
+	if ep.current == s { // an abandoned init function may get here late
 		ep.children.Store(cs)
 	}
 	return nil

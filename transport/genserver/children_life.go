@@ -44,9 +44,9 @@ type keyedChild struct {
 
 // An ending passes an incarnation that has been detached between its own goroutine and follow.
 type ending struct {
-	hadRequest bool          // the incarnation has taken a message from the queue, so a restart makes progress
-	arrived    chan struct{} // closed when its last handler has returned
-	admitted   chan struct{} // closed when it may run its OnStop functions
+	hadRequest      bool          // the incarnation has taken a message from the queue, so a restart makes progress
+	handlerReturned chan struct{} // closed when its last handler has returned
+	mayCleanUp      chan struct{} // closed when it may run its OnStop functions
 }
 
 func newKeyedChild(cs *Children, key string) *keyedChild {
@@ -151,7 +151,7 @@ func (c *keyedChild) checkIdle() bool {
 	switch {
 	case left > 0:
 		c.idleTimer.Reset(left)
-	case ep.inc == nil || ep.hasRequestsLocked() || ep.inc.ledgerLocked().Awaited() > 0:
+	case ep.current == nil || ep.hasRequestsLocked() || ep.current.ledgerLocked().Awaited() > 0:
 		c.idleTimer.Reset(max(idle/16, time.Millisecond))
 	default:
 		return true
@@ -179,8 +179,8 @@ func (c *keyedChild) drain() {
 	c.cutoff = c.cutoff.Min(cutoff)
 	ep.draining = true
 	ep.box.setPaused(false)
-	if ep.inc != nil {
-		ep.inc.limitAsyncsLocked(c.cutoff)
+	if ep.current != nil {
+		ep.current.limitAsyncsLocked(c.cutoff)
 	}
 	wake := ep.box.interrupt()
 	ep.mu.Unlock()
@@ -190,7 +190,7 @@ func (c *keyedChild) drain() {
 // kill kills the child's incarnation, if it has one, and discards its queue.
 func (c *keyedChild) kill() {
 	c.ep.mu.Lock()
-	s := c.ep.inc
+	s := c.ep.current
 	c.ep.mu.Unlock()
 	if s != nil {
 		s.Kill()
@@ -237,24 +237,29 @@ func (c *keyedChild) cleanUp(s *Server) {
 
 	// A child that was killed may still be in a handler. If that hangs, it must not block the key for good. Its OnStop
 	// functions then run whenever the handler returns.
-	if !isClosedWithin(s.ending.arrived, onStopTime) {
+	if !isClosedWithin(s.ending.handlerReturned, onStopTime) {
 		c.ep.logUnfinished("children were replaced while a handler was still running", 1)
-		close(s.ending.admitted)
+		close(s.ending.mayCleanUp)
 		return
 	}
 
 	// Wait for a turn under SetMaxOnStop, which lasts until this function returns. The time of the OnStop functions
 	// begins only with that turn.
 	if s.hasOnStop.Load() {
-		defer cs.beginCleanup()()
+		endTurn := cs.beginCleanup()
+		defer endTurn()
 	}
-	close(s.ending.admitted)
-	if isClosedWithin(s.gone, onStopTime) {
+	close(s.ending.mayCleanUp)
+	if isClosedWithin(s.gone, onStopTime) { // the OnStop functions have returned
 		return
 	}
 	c.ep.logUnfinished("OnStop functions of children have used up their time", 1)
+	cs.delayStopUntilGone(s)
+}
 
-	// The key may now have a new child. The parent's stop still waits, because the program may exit after that.
+// delayStopUntilGone makes the parent's stop wait for the late OnStop functions of s, because the program may exit after
+// that stop. The key may get a new child meanwhile.
+func (cs *Children) delayStopUntilGone(s *Server) {
 	cs.parent.ep.mu.Lock()
 	cs.addRunningLocked()
 	cs.parent.ep.mu.Unlock()
@@ -280,7 +285,7 @@ func isClosedWithin(c <-chan struct{}, d time.Duration) bool {
 func (c *keyedChild) takeQueue() []item {
 	c.ep.mu.Lock()
 	defer c.ep.mu.Unlock()
-	if c.ep.inc != nil {
+	if c.ep.current != nil {
 		return nil
 	}
 	c.ep.draining = true

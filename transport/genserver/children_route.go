@@ -77,7 +77,7 @@ func (cs *Children) routeOf(event string, role transport.Role) *route {
 // callChild is a shortcut for a local call to a parent: it puts the call directly into the mailbox of the key's child,
 // which saves the switch to the parent's goroutine. It reports false if the call must go through the parent, and so
 // through forward. The arguments are those of beginCall.
-func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (localCall, bool, error) {
+func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (c localCall, handled bool, err error) {
 	ep := cs.parent.ep
 	if !cs.parent.serving.Load() || ep.encode { // under EncodeLocal, the key must come from the decoded request
 		return localCall{}, false, nil
@@ -88,66 +88,78 @@ func (cs *Children) callChild(ctx context.Context, event string, value any, lane
 	if r == nil {
 		return localCall{}, false, nil
 	}
-	key, value, err := r.keyOf(ep, event, value)
+	key, decoded, err := r.keyOf(ep, event, value)
 	if err != nil {
 		return localCall{}, false, nil
 	}
 
-	// The shortcut needs a running child, and a parent that sleeps and is not held back by SetMaxAsync. Such a parent
-	// has passed on the caller's earlier casts, so the call cannot overtake them.
-	var child *keyedChild
-	ep.mu.Lock()
-	if cs.parent.isUndisturbed() && ep.box.isAsleep() && !ep.box.isGated() {
-		child = cs.byKey[key]
-	}
-	ep.mu.Unlock()
+	child := cs.childIfParentSleeps(key)
 	if child == nil {
 		return localCall{}, false, nil
 	}
 
 	// If the child has begun to stop, it refuses the call. The parent then starts a new child for it.
-	c, err := child.ep.beginCall(ctx, event, value, nil, lane, isolated)
+	c, err = child.ep.beginCall(ctx, event, decoded, nil, lane, isolated)
 	isStopping := err == transport.ErrNoServer
 	return c, !isStopping, err
 }
 
-// forward passes a message that the parent has claimed to its child. It reports false if the event has no route.
+// childIfParentSleeps returns the child of key, or nil if there is none. It also returns nil unless the parent sleeps
+// for lack of work, rather than because it is paused, stopping or held back by SetMaxAsync. Such a parent has passed on
+// a caller's earlier casts, so a direct call cannot overtake them.
+func (cs *Children) childIfParentSleeps(key string) (child *keyedChild) {
+	ep := cs.parent.ep
+	ep.mu.Lock()
+	if cs.parent.isUndisturbed() && ep.box.isAsleep() && !ep.box.isGated() {
+		child = cs.byKey[key]
+	}
+	ep.mu.Unlock()
+	return child
+}
+
+// forward passes a message that the parent has taken from its mailbox to its child. It reports false if the event has no
+// route.
 func (cs *Children) forward(it *item) bool {
-	s, from := cs.parent, source{node: cs.parent.ep.node, role: transport.RoleNode}
+	parent := cs.parent
+	from := source{node: parent.ep.node, role: transport.RoleNode} // a local sender
 	if it.from != nil {
 		from = *it.from
 	}
-	r := cs.routeOf(it.event, from.role)
-	if r == nil {
+	route := cs.routeOf(it.event, from.role)
+	if route == nil {
 		return false
 	}
-	s.passedOver.Add(1) // the child counts the message as handled, so the parent must not
+	parent.passedOver.Add(1) // the child counts the message as handled, so the parent must not
 
-	// The key function is the program's code. If it panics, only this request fails, and not the parent with all its
-	// children.
-	key, value, err := r.keyOf(s.ep, it.event, it.value)
-	if crash, ok := err.(*CrashError); ok {
-		s.ep.logPanic("key function panicked", crash.Value, crash.Stack)
-		err = fmt.Errorf("%w: the key function panicked: %v", transport.ErrBadRequest, crash.Value)
-	}
-	if err != nil { // the request fails as if a handler could not decode it
-		s.handled++
-		s.sender.node = from.node
-		s.conclude(it, nil, err)
-		it.release()
+	key, value, err := route.keyOf(parent.ep, it.event, it.value)
+	if err != nil {
+		cs.failWithoutKey(it, from.node, err)
 		return true
 	}
-
 	if err := cs.move(it, key, value); err != nil {
-		s.ep.lose(it, err)
+		parent.ep.lose(it, err)
 	}
 
 	// Whether it has moved or failed, the parent no longer has the request.
 	if it.req != nil {
-		s.finish(it.req)
+		parent.noteEnded(it.req)
 	}
 	it.release()
 	return true
+}
+
+// failWithoutKey fails a message from the given node for which keyOf has returned err. The message fails as if a handler
+// of the parent could not decode it.
+func (cs *Children) failWithoutKey(it *item, node string, err error) {
+	parent := cs.parent
+	if crash, ok := err.(*CrashError); ok {
+		parent.ep.logPanic("key function panicked", crash.Value, crash.Stack)
+		err = fmt.Errorf("%w: the key function panicked: %v", transport.ErrBadRequest, crash.Value)
+	}
+	parent.handled++
+	parent.sender.node = node
+	parent.conclude(it, nil, err)
+	it.release()
 }
 
 // move puts a message into the mailbox of its key's child. value is the decoded request.
@@ -155,48 +167,53 @@ func (cs *Children) forward(it *item) bool {
 // If move returns an error, the message is still the parent's, which must fail it. If the child's mailbox refuses the
 // message, move reports that loss itself, and returns nil.
 func (cs *Children) move(it *item, key string, value any) error {
-	ep := cs.parent.ep
-	ep.mu.Lock()
+	parent := cs.parent.ep
+	parent.mu.Lock()
 	c, err := cs.lockChildLocked(key)
 	if err != nil {
-		ep.mu.Unlock()
-		failureLogger(ep.k).Warn("a request was refused, because its server has too many children", "server", Label(ep.name), "err", err)
+		parent.mu.Unlock()
+		failureLogger(parent.k).Warn("a request was refused, because its server has too many children", "server", Label(parent.name), "err", err)
 		return err
 	}
 
-	// Both endpoints are now locked. The message keeps the urgency that it had in the parent's mailbox.
-	lane := ep.box.laneOfRun()
+	// Both endpoints are now locked. The child stays locked until it has the message, so that it cannot begin to stop.
+	child := c.ep
+	lane := parent.box.laneOfRun() // the message keeps its urgency
 
 	// A request belongs to one endpoint, so the child gets a new one in its place. A plain cast has no request, and
 	// moves as it is.
 	moved := item{event: it.event, value: value, from: it.from, size: it.size}
 	if it.req != nil {
-		moved.req, err = ep.replaceLocked(it.req, c.ep)
+		moved.req, err = parent.replaceLocked(it.req, child)
 	}
-	ep.mu.Unlock()
+	parent.mu.Unlock()
 	if err != nil {
-		c.ep.mu.Unlock()
+		child.mu.Unlock()
 		return err
 	}
+	child.takeFromParentAndUnlock(lane, &moved)
+	return nil
+}
 
+// takeFromParentAndUnlock offers a message to the mailbox of the child ep, and unlocks ep. It reports the loss of a
+// message that the mailbox refuses.
+func (ep *endpoint) takeFromParentAndUnlock(lane int, it *item) {
 	// A node that shuts down waits for its servers to finish their work, and checks them all again whenever a
 	// server's localCasts has grown. This child may have had no work at the last check, so count the message even if
 	// it is a call.
-	c.ep.localCasts++
+	ep.localCasts++
 
 	// A cast to a busy child has to wait. Begin to measure whether a backlog builds up; see load.go.
-	if moved.isCast() && !c.ep.box.isAsleep() && c.ep.inc != nil {
-		c.ep.watchLoad()
+	if it.isCast() && !ep.box.isAsleep() && ep.current != nil {
+		ep.watchLoad()
 	}
 
-	// The child's lock has been held since it was found, so the child has not begun to stop.
-	if _, err := c.ep.offerAndUnlock(lane, moved, nil); err != nil {
-		c.ep.reportLoss(&moved, err)
-		if moved.isCast() && !moved.isRemote() {
-			c.ep.logLostCasts(moved.event, err, 1)
+	if _, err := ep.offerAndUnlock(lane, *it, nil); err != nil {
+		ep.reportLoss(it, err)
+		if it.isCast() && !it.isRemote() {
+			ep.logLostCasts(it.event, err, 1)
 		}
 	}
-	return nil
 }
 
 // A callID identifies an open call by the means with which its caller cancels it.
@@ -213,7 +230,7 @@ type forwarding struct {
 
 func (r *request) id() callID {
 	if r.isRemote() {
-		return callID{remote: r.more.call}
+		return callID{remote: r.extra.call}
 	}
 	return callID{local: r.slot}
 }
@@ -221,18 +238,15 @@ func (r *request) id() callID {
 // replaceLocked returns the request of child that replaces the parent's request r. A call's new request answers the
 // caller directly. Both endpoints are locked.
 func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error) {
-	next := child.newRequest(r.kind)
-	next.more = r.more
+	replacement := child.newRequest(r.kind)
+	replacement.extra = r.extra
 	if r.kind != ofCall {
-		return next, nil
+		return replacement, nil
 	}
 
 	// The call would deadlock if the child waits for the caller. That could not be checked before the child was known.
-	caller := origin{up: r.up.Load()}
-	if r.more != nil {
-		caller.via = r.more.via
-	}
-	if caller.waits(child.addr) {
+	caller := r.callerOrigin()
+	if caller.isAwaitedBy(child.addr) {
 		return nil, transport.ErrCallCycle
 	}
 
@@ -243,20 +257,32 @@ func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error)
 	}
 
 	// Each endpoint counts time from its own base, so the deadline is converted.
-	next.slot, next.isolated, next.budget = r.slot, r.isolated, r.budget
+	replacement.slot, replacement.isolated, replacement.budget = r.slot, r.isolated, r.budget
 	if r.deadline != 0 {
-		next.deadline = child.deadlines.fromTime(ep.deadlines.toTime(r.deadline))
+		replacement.deadline = child.deadlines.fromTime(ep.deadlines.toTime(r.deadline))
 	}
 
-	// The new request takes over the link to the handler that has made the call, for the detection of cycles. Its mark
-	// makes it remove the entry below when it ends.
-	next.up.Store(r.up.Swap(nil))
-	next.marks.Store(markForwarded)
+	// The new request takes over the link to the handler that has made the call, for the detection of cycles.
+	replacement.up.Store(r.up.Swap(nil))
+	ep.family.recordForwarding(r, replacement)
+	return replacement, nil
+}
 
-	// The caller still knows only r. Record the replacement, so that a cancellation finds it.
-	ep.family.forwardings++
-	ep.family.forwarded[r.id()] = forwarding{from: r, to: next, order: ep.family.forwardings}
-	return next, nil
+// callerOrigin returns an origin that lists the servers which wait for the call r.
+func (r *request) callerOrigin() origin {
+	o := origin{up: r.up.Load()}
+	if r.extra != nil {
+		o.via = r.extra.via
+	}
+	return o
+}
+
+// recordForwarding records that a child's request has replaced a call. The caller still knows only the old request, and
+// its cancellation must find the new one.
+func (f *family) recordForwarding(from, to *request) {
+	to.marks.Store(markForwarded) // makes it call forgetForwarding when it ends
+	f.forwardings++
+	f.forwarded[from.id()] = forwarding{from: from, to: to, order: f.forwardings}
 }
 
 // replacementOf returns the open request that has replaced the call r, or nil.

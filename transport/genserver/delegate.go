@@ -12,7 +12,7 @@ import (
 // send makes each attempt with [Do] and Message.Intercepted. Its error should be a
 // [*RequestError].
 func Intercept(ctx context.Context, k Kernel, ref, event string, send func(context.Context) error) error {
-	return interceptOutgoing(ctx, k, &Message{Ref: ref, Event: event}, true, send)
+	return interceptOutgoing(ctx, k, &Message{Ref: ref, Event: event}, ofCall, send)
 }
 
 // Intercepts reports whether k has an outgoing interceptor. If not, [Intercept] only calls

@@ -31,9 +31,9 @@ func putBuffer(buf *[]byte, b []byte) {
 // replies that [wire.AppendPlain] accepts.
 //
 // A value that does not decode into its own type may still decode into the receiver's.
-// It is refused only if the message is oneWay, because the sender of a cast would not
+// It is refused only if it is the value of a cast, because the sender of a cast would not
 // get the receiver's error.
-func appendValue(k Kernel, dst []byte, value any, oneWay bool) ([]byte, error) {
+func appendValue(k Kernel, dst []byte, value any, of kind) ([]byte, error) {
 	if p, ok := value.(*payload); ok {
 		return append(dst, *p...), nil
 	}
@@ -42,7 +42,7 @@ func appendValue(k Kernel, dst []byte, value any, oneWay bool) ([]byte, error) {
 			w.WarnOmitted(o)
 		}
 	})
-	if err != nil && !oneWay && errors.Is(err, wire.ErrUndecodable) {
+	if err != nil && of == ofCall && errors.Is(err, wire.ErrUndecodable) {
 		return wire.AppendValue(dst, value)
 	}
 	return b, err
@@ -55,15 +55,15 @@ func encoded(k Kernel, value any) ([]byte, error) {
 		return *p, nil
 	}
 	buf := buffers.Get().(*[]byte)
-	b, err := appendValue(k, (*buf)[:0], value, false)
+	b, err := appendValue(k, (*buf)[:0], value, ofCall)
 	own := append([]byte(nil), b...)
 	putBuffer(buf, b)
 	return own, err
 }
 
 // encodeRequest converts the value of a local request to the form in which a remote one arrives.
-func encodeRequest(k Kernel, value any, oneWay bool) (*payload, error) {
-	b, err := appendValue(k, nil, value, oneWay)
+func encodeRequest(k Kernel, value any, of kind) (*payload, error) {
+	b, err := appendValue(k, nil, value, of)
 	if err != nil {
 		return nil, unencodableRequest(err)
 	}
@@ -80,7 +80,7 @@ func encodeAnswer(k Kernel, value any, err error) (any, error) {
 	if isStream {
 		value = s.value
 	}
-	b, err := appendValue(k, nil, value, false)
+	b, err := appendValue(k, nil, value, ofCall)
 	p := payload(b)
 	switch {
 	case err != nil && isStream:
@@ -95,7 +95,7 @@ func encodeAnswer(k Kernel, value any, err error) (any, error) {
 }
 
 // appendBody appends the body of a remote request, the CBOR array [event, value].
-func appendBody(k Kernel, dst []byte, event string, value any, oneWay bool) ([]byte, error) {
+func appendBody(k Kernel, dst []byte, event string, value any, of kind) ([]byte, error) {
 	if err := checkText(event); err != nil {
 		return dst, fmt.Errorf("event: %w", err)
 	}
@@ -105,7 +105,7 @@ func appendBody(k Kernel, dst []byte, event string, value any, oneWay bool) ([]b
 	} else {
 		b = append(b, 0x78, byte(n))
 	}
-	b, err := appendValue(k, append(b, event...), value, oneWay)
+	b, err := appendValue(k, append(b, event...), value, of)
 	if err != nil {
 		return dst, unencodableRequest(err)
 	}

@@ -19,11 +19,11 @@ func (ep *endpoint) isolatesFrom(k Kernel) bool {
 }
 
 // isolateRequest returns the value of a request in a form that shares no memory with the sender.
-func isolateRequest(k Kernel, value any, oneWay bool) (any, error) {
+func isolateRequest(k Kernel, value any, of kind) (any, error) {
 	if !needsEncoding(value) {
 		return value, nil
 	}
-	return encodeRequest(k, value, oneWay)
+	return encodeRequest(k, value, of)
 }
 
 // needsEncoding reports whether a plain copy of value could differ from the one that another node would receive:

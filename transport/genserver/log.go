@@ -87,7 +87,7 @@ func (ep *endpoint) logDiscarded(items []item, claimed int) {
 func (ep *endpoint) logLateStop(s *Server) {
 	n := 0
 	ep.mu.Lock()
-	if ep.inc == s {
+	if ep.current == s {
 		for range ep.calls.all {
 			n++
 		}

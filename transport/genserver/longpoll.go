@@ -30,7 +30,7 @@ func isLongPoll(ctx context.Context, server, event string) bool {
 }
 
 // isLongPoll reports whether r, or a call that waits for it, is a long poll, for which a timeout is normal.
-func (r *request) isLongPoll() bool { return r.more != nil && r.more.trace[longPollKey] != "" }
+func (r *request) isLongPoll() bool { return r.extra != nil && r.extra.trace[longPollKey] != "" }
 
 // longPollMark identifies the request, because a trace also reaches the calls that a handler makes.
 func longPollMark(server, event string) string {

@@ -61,27 +61,27 @@ func Monitor(k Kernel, ref string, down func(Down)) (stop func()) {
 func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 	w := &watch{}
 	s.mu.Lock()
-	if s.dead {
+	if s.dead { // the incarnation has ended
 		s.mu.Unlock()
 		return func() {}
 	}
-	s.ownLocked(w)
+	s.ownLocked(w) // the end of the incarnation calls w.stop
 	s.mu.Unlock()
 
 	// The notice arrives in another goroutine, and is queued for the server. The monitor may be canceled meanwhile.
-	end := Monitor(s.ep.k, ref, func(d Down) {
+	cancel := Monitor(s.ep.k, ref, func(d Down) {
 		s.do(func() {
-			if !w.over.Load() {
+			if !w.stopped.Load() {
 				s.disown(w)
 				down(d)
 			}
 		})
 	})
 
-	// If the server has ended since the watch was added, its stop has found no end function to call.
-	w.end.Store(&end)
-	if w.over.Load() {
-		end()
+	// If the server has ended since it took ownership of w, w.stop has run before there was a monitor to cancel.
+	w.cancel.Store(&cancel)
+	if w.stopped.Load() {
+		cancel()
 	}
 
 	return func() {
@@ -92,14 +92,14 @@ func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 
 // A watch is a server's monitor of another.
 type watch struct {
-	end  atomic.Pointer[func()]
-	over atomic.Bool
+	cancel  atomic.Pointer[func()] // nil until the monitor has been created
+	stopped atomic.Bool
 }
 
 func (w *watch) stop() {
-	w.over.Store(true)
-	if end := w.end.Load(); end != nil {
-		(*end)()
+	w.stopped.Store(true)
+	if cancel := w.cancel.Load(); cancel != nil {
+		(*cancel)()
 	}
 }
 

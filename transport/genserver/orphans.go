@@ -65,10 +65,10 @@ func (c *child) expectsRestart() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	inRestart := c.phase == doomed || c.phase == halting || c.outdated
+	inRestart := c.phase == doomed || c.phase == halting || c.siblingFailed
 	failsSupervisor := !c.begun && !v.repeatsFirstStarts()
 	switch {
-	case v.keeps:
+	case v.keepsMessages:
 		return true
 	case v.stage == stopping:
 		return false
@@ -86,33 +86,35 @@ func (c *child) expectsRestart() bool {
 
 // haltChildren ends the children's incarnations in reverse order, and makes orphans of their endpoints.
 func (v *supervisor) haltChildren() {
-	left := new(orphans)
+	halted := new(orphans)
 	for _, c := range slices.Backward(v.children) {
 		if c.ep != nil {
 			c.haltIncarnation(c.ep)
-			left.all = append(left.all, orphan{ep: c.ep, owner: c})
+			halted.all = append(halted.all, orphan{ep: c.ep, owner: c})
 		}
 	}
+	v.s.ep.leaveOrphans(halted)
+}
 
-	// Leave the orphans on the supervisor's own endpoint, where its next incarnation finds them. That is too late if
-	// the endpoint has ended, or if that incarnation is already running, as after this one has exceeded its shutdown
-	// limit.
-	ep := v.s.ep
+// leaveOrphans stores orphans on their supervisor's endpoint ep, where its next incarnation finds them. If nobody will
+// adopt them, it ends them instead, which logs their lost messages.
+func (ep *endpoint) leaveOrphans(o *orphans) {
 	ep.mu.Lock()
-	over, reason := ep.over, ep.reason
-	tooLate := over || ep.gap == nil
-	if !tooLate {
-		for _, earlier := range ep.orphans.list() { // this incarnation ended before it had adopted them
-			left.all = append(left.all, orphan{ep: earlier, owner: earlier.owner.Load()})
-		}
-		ep.orphans = left
+	hasEnded, reason := ep.over, ep.reason
+	successorRuns := ep.gap == nil // as after this incarnation has exceeded its shutdown limit
+	if hasEnded || successorRuns {
+		ep.mu.Unlock()
+		failed := hasEnded && ep.hasFailed(reason)
+		o.end(failed)
+		return
 	}
-	ep.mu.Unlock()
 
-	// Nobody will adopt them, so they end, and their lost messages are logged.
-	if tooLate {
-		left.end(over && ep.hasFailed(reason))
+	// Keep the orphans of an earlier incarnation, if this one has ended before it had adopted them.
+	for _, earlier := range ep.orphans.list() {
+		o.all = append(o.all, orphan{ep: earlier, owner: earlier.owner.Load()})
 	}
+	ep.orphans = o
+	ep.mu.Unlock()
 }
 
 // adopt returns the orphan that has the child's name, or nil if its tree has none. The child may have had
@@ -129,7 +131,7 @@ func (c *child) adopt() *endpoint {
 
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
-	if ep.inc != nil || !ep.owner.CompareAndSwap(former, c) {
+	if ep.current != nil || !ep.owner.CompareAndSwap(former, c) {
 		return nil
 	}
 	return ep
@@ -139,5 +141,5 @@ func (c *child) adopt() *endpoint {
 func (v *supervisor) isKeeping() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.keeps
+	return v.keepsMessages
 }

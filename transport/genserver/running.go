@@ -20,7 +20,7 @@ func (r *request) isRunning() bool {
 func (ep *endpoint) isRootRunning(r *request) bool {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
-	if ep.inc != nil && ep.inc.root == r {
+	if ep.current != nil && ep.current.root == r {
 		return ep.handlesWithRootLocked()
 	}
 	return ep.last != nil && ep.last.root == r && ep.last.abortedWithRoot
@@ -30,15 +30,19 @@ func (ep *endpoint) isRootRunning(r *request) bool {
 // their own share that, so that they allocate nothing.
 func (ep *endpoint) handlesWithRootLocked() bool {
 	for it, running := range ep.box.unfinished {
-		hasErrand := it.kind == toTick && !ep.isKeyed() // see newErrand
+		hasErrand := it.kind == toTick && !ep.isKeyed() // see newTickRequest
 		return running && it.req == nil && !hasErrand
 	}
 	return false
 }
 
-// claimForCleanup makes a call with the origin o count as that of an OnStop function, if the calling goroutine runs one,
-// and has passed the context that it has kept from a cast.
-func (o *origin) claimForCleanup() {
+// attributeToOnStop makes a call with the origin o count as that of an OnStop function, if the calling goroutine runs
+// one. o.up must not be nil.
+//
+// A restart waits for the OnStop functions, so their calls can be part of a deadlock with it. Such a function gets no
+// context, and may use one that the program has kept from a cast's handler. That context names a handler that has ended.
+// So that the deadlock is found, o.up is replaced by the request that stands for the OnStop function.
+func (o *origin) attributeToOnStop() {
 	kept := o.up
 	if kept.kind == ofCall || kept.ofInit || kept.Err() == nil { // those functions run after the context has ended
 		return

@@ -52,7 +52,7 @@ func CallTarget[Rep any](ctx context.Context, t *Target, event string, req any) 
 
 // endpoint returns the local endpoint that has t's name, or nil if there is none.
 func (t *Target) endpoint() *endpoint {
-	if ep := t.ep.Load(); ep != nil && !ep.stale.Load() {
+	if ep := t.ep.Load(); ep != nil && !ep.hasEnded.Load() {
 		return ep
 	}
 	return t.lookup()

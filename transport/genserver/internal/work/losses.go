@@ -98,62 +98,79 @@ type period struct {
 }
 
 // Observe records a sample. If calls were lost in the current period, it ends that period, and updates the verdict.
-func (l *Losses) Observe(now time.Time, c Calls, crowd Crowd) {
-	if l.began.IsZero() {
-		l.began, l.base = now, c
+func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
+	l.addSample(now, totals, crowd)
+	inPeriod := totals.minus(l.base)
+	standing := crowd == Queued && now.Sub(l.queuedSince) >= standingTime
+
+	// Canceled calls count as lost only if they are many, in a queue that has stood for long. Hedged callers also
+	// cancel the calls of a burst, and a few in any long queue.
+	manyCanceled := inPeriod.Canceled*lossShare >= inPeriod.Taken
+	if !standing || !manyCanceled {
+		inPeriod.Canceled = 0
 	}
-	l.last = c
+	if inPeriod.Lost() == 0 {
+		return
+	}
+
+	fails := inPeriod.fails(standing) && !l.isSparse(now)
+	l.endPeriod(now, fails)
+
+	// Report an overload if enough periods have failed. The report must outlast the usual time between two losses.
+	lengths := l.failedLengths()
+	manyRefused := inPeriod.Refused > 0 && inPeriod.Refused*lossShare >= inPeriod.Taken
+	switch {
+	case fails && len(lengths) >= failingMin:
+		usual := lengths[len(lengths)/2]
+		l.report(now, min(max(holdFactor*usual, holdMin), holdMax))
+	case manyRefused: // so many need no further proof
+		l.report(now, holdMin)
+	}
+}
+
+// addSample adds a sample to the current period, which it begins if there is none.
+func (l *Losses) addSample(now time.Time, totals Calls, crowd Crowd) {
+	if l.began.IsZero() {
+		l.began, l.base = now, totals
+	}
+	l.last = totals
 	l.samples++
 	if crowd != Alone {
 		l.crowded++
 	}
 
 	// Track for how long the mailbox has had a queue without a break.
-	queued := crowd == Queued
 	switch {
-	case !queued:
+	case crowd != Queued:
 		l.queuedSince = time.Time{}
 	case l.queuedSince.IsZero():
 		l.queuedSince = now
 	}
+}
 
-	// calls holds the counts of the current period.
-	calls := c.minus(l.base)
-	standing := queued && now.Sub(l.queuedSince) >= standingTime
+// isSparse reports whether the current period is long, and the server has mostly had one call at a time in it. The
+// losses of such a period were not caused by load.
+func (l *Losses) isSparse(now time.Time) bool {
+	return now.Sub(l.began) >= sparsePeriod && 2*l.crowded < l.samples
+}
 
-	// Canceled calls count as lost only if they are many, in a queue that has stood for long. Hedged callers also
-	// cancel the calls of a burst, and a few in any long queue.
-	if !standing || calls.Canceled*lossShare < calls.Taken {
-		calls.Canceled = 0
-	}
-	if calls.Lost() == 0 {
-		return
-	}
-
-	// End the period, and keep the last periodCount ones. A long period in which the server had mostly one call at a
-	// time does not fail, because those losses were not caused by load.
-	ended := period{length: now.Sub(l.began)}
-	isLone := ended.length >= sparsePeriod && 2*l.crowded < l.samples
-	ended.fails = calls.fails(standing) && !isLone
-	l.periods = append(l.periods[max(len(l.periods)+1-periodCount, 0):], ended)
-	l.began, l.base = now, c
+// endPeriod ends the current period at the latest sample, and begins the next. It keeps the last periodCount periods.
+func (l *Losses) endPeriod(now time.Time, fails bool) {
+	excess := max(len(l.periods)+1-periodCount, 0)
+	l.periods = append(l.periods[excess:], period{length: now.Sub(l.began), fails: fails})
+	l.began, l.base = now, l.last
 	l.samples, l.crowded = 0, 0
+}
 
-	// Report an overload if enough periods have failed. The report must outlast the usual time between two losses.
-	var lengths []time.Duration
+// failedLengths returns the lengths of the periods that have failed, shortest first.
+func (l *Losses) failedLengths() (lengths []time.Duration) {
 	for _, p := range l.periods {
 		if p.fails {
 			lengths = append(lengths, p.length)
 		}
 	}
-	switch {
-	case ended.fails && len(lengths) >= failingMin:
-		slices.Sort(lengths)
-		usual := lengths[len(lengths)/2]
-		l.report(now, min(max(holdFactor*usual, holdMin), holdMax))
-	case calls.Refused > 0 && calls.Refused*lossShare >= calls.Taken: // so many need no further proof
-		l.report(now, holdMin)
-	}
+	slices.Sort(lengths)
+	return lengths
 }
 
 func (l *Losses) report(now time.Time, hold time.Duration) {
