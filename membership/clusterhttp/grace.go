@@ -67,7 +67,8 @@ func (h *Handler) watchAgreement() {
 		// disagreement. A change starts the grace period, because agreement is unconfirmed until the next check.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
 		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
-		if h.grace.record(time.Now(), agree); agree {
+		h.grace.record(time.Now(), agree)
+		if agree {
 			select {
 			case <-updated:
 				h.grace.record(time.Now(), false)
