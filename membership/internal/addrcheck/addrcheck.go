@@ -74,29 +74,38 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 			continue
 		}
 
-		// The count tries marks an address whose check is over. A link that ends at the advertised address proves it
-		// without a dial.
+		// A link that ends at the advertised address proves the address without a dial.
 		claim := advertised{p.ID, addr}
-		n := c.failures[claim]
-		if n == tries || p.Remote == addr {
-			failures[claim] = tries
+		if c.failures[claim] == checkOver || p.Remote == addr {
+			failures[claim] = checkOver
 			continue
 		}
 
-		id, err := c.kernel.Connect(ctx, addr)
-		if err == nil && id != p.ID {
-			err = fmt.Errorf("the address belongs to node %q", id)
-		}
-		n++
-		switch {
-		case ctx.Err() != nil:
+		err := c.dial(ctx, p.ID, addr)
+		if ctx.Err() != nil {
 			return
-		case err == nil:
-			n = tries // the address works, so its check is over
-		case n == tries:
+		}
+		if err == nil {
+			failures[claim] = checkOver
+			continue
+		}
+		failures[claim] = c.failures[claim] + 1
+		if failures[claim] == tries {
 			c.log.Warn("member cannot be dialed at its advertised address", "member", p.ID, "addr", addr, "err", err, "remedy", Remedy)
 		}
-		failures[claim] = n
 	}
 	c.failures = failures
+}
+
+// checkOver is the count of failures of an address that is not dialed again. The last failed try reaches that count,
+// and an address that works is given it.
+const checkOver = tries
+
+// dial returns an error unless the member answers at addr.
+func (c *Checker) dial(ctx context.Context, member, addr string) error {
+	id, err := c.kernel.Connect(ctx, addr)
+	if err == nil && id != member {
+		return fmt.Errorf("the address belongs to node %q", id)
+	}
+	return err
 }

@@ -59,6 +59,13 @@ func (x Exit) concerns(ring message.Identity, listing *placement.Entry) bool {
 	return ring.SharesID(message.Identity{RingIDs: x.RingIDs}) || listing != nil && placement.Merge(x.Own, listing) == x.Own
 }
 
+// including returns x merged with an earlier exit from the same ring. The result keeps the epoch of x.
+func (x Exit) including(earlier Exit) Exit {
+	ids := slices.Concat(x.RingIDs, earlier.RingIDs)
+	slices.Sort(ids)
+	return Exit{Own: placement.Merge(x.Own, earlier.in(x.Epoch)), RingIDs: slices.Compact(ids), Epoch: x.Epoch}
+}
+
 // in returns the part of x that may be merged with an exit of the given epoch. The result has only that
 // epoch, in which the other operations of another would pass for current ones.
 func (x Exit) in(epoch uint64) *placement.Entry {
@@ -80,31 +87,21 @@ func (p Past) Restored() Past {
 // With returns p with one more exit. own is the node's last entry in the ring that it comes out of, and may be nil.
 // ringIDs are the entries of that ring's IDs, and epoch is that ring's epoch.
 func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint64) Past {
-	// Add the ring's IDs to the IDs of all former rings.
-	all := slices.Clone(p.RingIDs)
-	for _, e := range ringIDs {
-		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
-			all[i] = placement.Merge(all[i], e) // it was in that ring before
-		} else {
-			all = append(all, e)
-		}
-	}
+	all := p.ringIDsWith(ringIDs)
 
 	// Earlier exits from the same ring are merged into the new one. Exits from other rings stay apart.
 	ring := message.Identity{}.With(ringIDs)
-	last := Exit{own, ring.RingIDs, epoch}
+	latest := Exit{Own: own, RingIDs: ring.RingIDs, Epoch: epoch}
 	var exits []Exit
-	for _, x := range p.Exits {
-		if !x.concerns(ring, nil) {
-			exits = append(exits, x)
-			continue
+	for _, earlier := range p.Exits {
+		if earlier.concerns(ring, nil) {
+			latest = latest.including(earlier)
+		} else {
+			exits = append(exits, earlier)
 		}
-		ids := slices.Concat(last.RingIDs, x.RingIDs)
-		slices.Sort(ids)
-		last = Exit{placement.Merge(last.Own, x.in(epoch)), slices.Compact(ids), epoch}
 	}
-	if last.Own != nil { // otherwise the node had no entry, so there is no exit to record
-		exits = append(exits, last)
+	if latest.Own != nil { // otherwise the node had no entry, so there is no exit to record
+		exits = append(exits, latest)
 	} else {
 		epoch = p.Epoch
 	}
@@ -115,6 +112,19 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		next.Own = placement.Merge(next.Own, x.Own)
 	}
 	return next
+}
+
+// ringIDsWith returns the IDs of all former rings, together with ringIDs.
+func (p Past) ringIDsWith(ringIDs []*placement.Entry) []*placement.Entry {
+	all := slices.Clone(p.RingIDs)
+	for _, e := range ringIDs {
+		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
+			all[i] = placement.Merge(all[i], e) // it was in that ring before
+		} else {
+			all = append(all, e)
+		}
+	}
+	return all
 }
 
 // Left reports whether the node has been in a ring, and came out of it.

@@ -109,20 +109,28 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// An earlier release has written the part, without that record. current holds the authors that still have an
-	// operation in e.
+	// An earlier release has written the part, without that record. The part may have superseded an operation that the
+	// sender still has. If the invitation does not show the sender's entry, drop the entry. The decision is then left
+	// to the node that the entry describes, to which the sender shows its version.
+	if !known && hasSupersededAuthor(e, kept) {
+		return nil
+	}
+	return part
+}
+
+// hasSupersededAuthor reports whether the history of e has an author that is not kept, and none of whose operations is
+// still current in e.
+func hasSupersededAuthor(e *placement.Entry, kept func(actor string) bool) bool {
 	current := make(map[string]bool)
 	for dot := range e.Ops() {
 		current[dot.Actor] = true
 	}
 	for actor := range e.Context().Actors() {
-		if !known && !current[actor] && !kept(actor) {
-			// The part may have superseded this author's operation, which the sender may still have. Drop the entry,
-			// and leave the decision to the node that the entry describes, to which the sender shows its version.
-			return nil
+		if !current[actor] && !kept(actor) {
+			return true
 		}
 	}
-	return part
+	return false
 }
 
 // JustLeft reports whether an entry holds nothing but a leave that is younger than limit. If that is

@@ -5,6 +5,7 @@
 package codec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -158,18 +159,17 @@ func ParseMessage(data []byte) (message.Message, error) {
 		}
 	}
 
-	// The CBOR library accepts entries and records that are null, or have no ID. Three checks follow each parse: whole
-	// rejects both faults in a list, named rejects a missing ID in an optional field, and validEpoch checks an epoch.
-	// Each passes an earlier error on, so the calls can be nested.
+	// The CBOR library accepts entries and records that are null, or have no ID, so checks follow each parse. cmp.Or
+	// returns the first error.
 	switch kind, body := data[0], data[1:]; kind {
 	case kindPing:
 		p, err := parse[ping](body)
 		body := &liveness.Ping{Seq: p.Seq, Round: p.Round, For: p.For, Recs: p.Recs}
-		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time}, whole(err, p.Recs)
+		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time}, cmp.Or(err, checkList(p.Recs))
 	case kindAck:
 		p, err := parse[ack](body)
 		body := &liveness.Ack{Seq: p.Seq, Round: p.Round, Reach: p.Reach, Recs: p.Recs}
-		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time, Asked: p.Asked}, whole(err, p.Recs)
+		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time, Asked: p.Asked}, cmp.Or(err, checkList(p.Recs))
 	case kindPingReq:
 		p, err := parse[pingReq](body)
 		return &message.Probe{Body: &liveness.PingReq{Seq: p.Seq, Target: p.Target}}, err
@@ -178,10 +178,10 @@ func ParseMessage(data []byte) (message.Message, error) {
 		return &message.Probe{Body: &liveness.Nack{Seq: p.Seq}}, err
 	case kindHello:
 		m, err := parse[message.Hello](body)
-		return m, named(named(err, m.Self), m.Rec)
+		return m, cmp.Or(err, checkIDs(m.Self), checkIDs(m.Rec))
 	case kindRumor:
 		m, err := parse[message.Rumor](body)
-		return m, named(whole(whole(err, m.Recs), m.Entries), m.Self)
+		return m, cmp.Or(err, checkList(m.Recs), checkList(m.Entries), checkIDs(m.Self))
 	case kindGot:
 		return parse[message.Got](body)
 	case kindSync:
@@ -190,23 +190,19 @@ func ParseMessage(data []byte) (message.Message, error) {
 		return parse[message.Branches](body)
 	case kindItems:
 		m, err := parse[message.Items](body)
-		return m, named(whole(whole(err, m.Recs), m.Entries), m.Self)
+		return m, cmp.Or(err, checkList(m.Recs), checkList(m.Entries), checkIDs(m.Self))
 	case kindMeet:
 		m, err := parse[message.Meet](body)
-		err = validEpoch(err, m.Epoch)
-		err = whole(err, m.RingIDs)
-		return m, named(named(err, m.Self, m.Peer), m.Rec)
+		return m, cmp.Or(err, checkEpoch(m.Epoch), checkList(m.RingIDs), checkIDs(m.Self, m.Peer), checkIDs(m.Rec))
 	case kindWelcome:
 		m, err := parse[message.Welcome](body)
-		err = validEpoch(err, m.Epoch)
-		err = whole(whole(err, m.Recs), m.Entries)
-		return m, named(whole(err, m.RingIDs), m.Self, m.Peer)
+		return m, cmp.Or(err, checkEpoch(m.Epoch), checkList(m.Recs), checkList(m.Entries), checkList(m.RingIDs), checkIDs(m.Self, m.Peer))
 	case kindNotMember:
 		m, err := parse[message.NotMember](body)
-		return m, named(err, m.Entry)
+		return m, cmp.Or(err, checkIDs(m.Entry))
 	case kindReject:
 		m, err := parse[message.Reject](body)
-		return m, named(err, m.Self, m.Peer)
+		return m, cmp.Or(err, checkIDs(m.Self, m.Peer))
 	case kindBroadcast:
 		return parse[message.Broadcast](body)
 	case kindHave:
@@ -217,7 +213,7 @@ func ParseMessage(data []byte) (message.Message, error) {
 		return parse[message.Ready](body)
 	case kindFork:
 		m, err := parse[message.Fork](body)
-		return m, named(err, m.Peer)
+		return m, cmp.Or(err, checkIDs(m.Peer))
 	default:
 		return nil, fmt.Errorf("%d: %w", kind, errKind)
 	}
@@ -228,35 +224,34 @@ func parse[T any](body []byte) (*T, error) {
 	return m, wire.Unmarshal(body, m)
 }
 
-// whole returns err if it is not nil, and otherwise an error if an element of list is nil or
-// has no ID.
-func whole[T item](err error, list []T) error {
+// checkList returns an error if an element of list is nil or has no ID.
+func checkList[T item](list []T) error {
 	var null T
-	if err == nil && slices.Contains(list, null) {
+	if slices.Contains(list, null) {
 		return errNull
 	}
-	return named(err, list...)
+	return checkIDs(list...)
 }
 
-// named returns err if it is not nil, and otherwise an error if a non-nil item has no ID. The
-// CBOR decoder produces such an item when it finds a map in place of an entry or a record.
-func named[T item](err error, list ...T) error {
+// checkIDs returns an error if a non-nil item has no ID. The CBOR decoder produces such an item when it finds a map in
+// place of an entry or a record.
+func checkIDs[T item](list ...T) error {
 	var null T
-	if err == nil && slices.ContainsFunc(list, func(v T) bool { return v != null && v.Key() == "" }) {
+	if slices.ContainsFunc(list, func(v T) bool { return v != null && v.Key() == "" }) {
 		return errNoID
 	}
-	return err
+	return nil
 }
 
-// validEpoch returns err, or an error if e is not nil and does not directly follow its parent.
-func validEpoch(err error, e *message.Epoch) error {
+// checkEpoch returns an error if e does not directly follow its parent, or has an invalid tombstone. e may be nil.
+func checkEpoch(e *message.Epoch) error {
 	switch {
-	case err != nil || e == nil:
-		return err
+	case e == nil:
+		return nil
 	case message.Collections(e.ID) != message.Collections(e.Parent)+1:
 		return fmt.Errorf("invalid era %#x after %#x", e.ID, e.Parent)
 	}
-	return whole(nil, e.Tombs)
+	return checkList(e.Tombs)
 }
 
 type item interface {

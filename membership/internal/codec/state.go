@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -58,14 +59,10 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
 
-	// Each check passes an earlier error on. whole rejects a list with a null element, or with an element that has no
-	// ID.
-	err = validEpoch(err, saved.Epoch)
-	err = whole(err, saved.Recs)
-	err = whole(err, saved.Entries)
-	err = whole(err, saved.PastRingIDs)
+	// Keep the first error. checkList rejects a list with a null element, or with an element that has no ID.
+	err = cmp.Or(err, checkEpoch(saved.Epoch), checkList(saved.Recs), checkList(saved.Entries), checkList(saved.PastRingIDs))
 	for _, x := range saved.PastExits {
-		err = whole(err, []*placement.Entry{x.Own})
+		err = cmp.Or(err, checkList([]*placement.Entry{x.Own}))
 	}
 	if err != nil {
 		return effect.State{}, err

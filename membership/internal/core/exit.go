@@ -139,16 +139,7 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		host = n.notifier // other linked nodes may have been evicted together with this one
 	}
 
-	// An automatic meeting must not undo the removal. A meeting that the node has started to undo an eviction must not
-	// undo an operator's removal.
-	for _, m := range n.meetings.All() {
-		if m.Auto || m.Returning && op.Reason == placement.Removed {
-			n.meetings.End(now, m, effect.ErrRemoved, out)
-		}
-	}
-	// Take the meetings that outlast the reset. An operator's meeting goes on if it has yet to admit the node, because
-	// the removal may come from the very ring that the node is meeting. A meeting with host goes on too.
-	meetings := n.meetings.Take(func(m *meeting.Meeting) bool { return !m.Joined && !m.Silent || m.Node == host })
+	meetings := n.takeSurvivingMeetings(now, op.Reason, host, out)
 	var links []string
 	for _, m := range meetings {
 		links = append(links, m.Node)
@@ -160,7 +151,8 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	if before.changing {
 		n.changedSides = now
 	}
-	n.staysOut, n.evicted = verdict.Action == admission.StayOut, op.Reason == placement.Evicted
+	n.staysOut = verdict.Action == admission.StayOut
+	n.evicted = op.Reason == placement.Evicted
 
 	// Start a meeting with host, unless one is in progress.
 	if host != "" && !slices.Contains(links, host) {
@@ -172,4 +164,24 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		n.weight = before.weight
 		n.meetings.Start(now, meetings, out)
 	}
+}
+
+// takeSurvivingMeetings ends the meetings that would undo this node's removal, which has the given reason. It takes the
+// meetings that must outlast the node's reset from the list, and returns them. host is the member through which the node
+// rejoins, or empty.
+func (n *Node) takeSurvivingMeetings(now time.Time, reason placement.Reason, host string, out *effect.Output) []*meeting.Meeting {
+	// An automatic meeting must not undo the removal. A meeting that the node has started to undo an eviction must not
+	// undo an operator's removal.
+	for _, m := range n.meetings.All() {
+		if m.Auto || m.Returning && reason == placement.Removed {
+			n.meetings.End(now, m, effect.ErrRemoved, out)
+		}
+	}
+
+	// An operator's meeting goes on if it has yet to admit the node, because the removal may come from the very ring
+	// that the node is meeting. A meeting with host goes on too.
+	return n.meetings.Take(func(m *meeting.Meeting) bool {
+		pendingForOperator := !m.Joined && !m.Silent
+		return pendingForOperator || m.Node == host
+	})
 }

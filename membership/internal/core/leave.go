@@ -79,60 +79,81 @@ func (n *Node) Leave(now time.Time, out *effect.Output) message.Ticket {
 	switch {
 	case n.leave != nil:
 		out.Finish(t, effect.ErrLeaving)
-		return t
 	case n.replica.Alone():
-		// There is no ring to leave, but the node must stop entering one, and must not rejoin by itself.
-		entering := n.replica.Writing() // a write that makes it a member may already be on disk
-		n.abandon(effect.ErrOut, out)
-		n.replica.Withdraw()
-		n.staysOut, n.evicted = true, false
-		if entering {
-			// Overwrite the saved state before the leave completes. The node needs a new author, because the abandoned
-			// write has used the counter of the old one.
-			n.replica.RenewAuthor()
-			n.leave = &leaving{ticket: t} // blocks founding and meeting until that state is overwritten
-			n.write(now, nil, nil, func(_ time.Time, err error, out *effect.Output) {
-				n.leave = nil
-				out.Finish(t, err)
-			}, out)
-			return t
-		}
+		n.leaveStandalone(now, t, out)
+	default:
+		n.leaveRing(now, t, out)
+	}
+	return t
+}
+
+// leaveStandalone executes the Leave with the ticket t on a standalone node. There is no ring to leave, but the node
+// must stop entering one, and must not rejoin by itself.
+func (n *Node) leaveStandalone(now time.Time, t message.Ticket, out *effect.Output) {
+	entering := n.replica.Writing() // a write that makes it a member may already be on disk
+	n.abandon(effect.ErrOut, out)
+	n.replica.Withdraw()
+	n.staysOut, n.evicted = true, false
+	if !entering {
 		n.saveLater(now, 0)
 		out.Finish(t, nil)
-		return t
+		return
 	}
 
-	// need is the number of acknowledgments to wait for: a majority of the ring and at least two, as far as there are
-	// other members. lonely records that all other members are down or stopped already. The leave then does not end
-	// early merely because no member can answer.
-	others := n.replica.Size - 1
-	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.replica.Size+2)/2)), lonely: n.absent.Len() == others}
-	if n.mesh.Sparse() {
-		n.leave.need = min(n.leave.need, max(n.mesh.Links(), 1))
-	}
+	// Overwrite the saved state before the leave completes. The node needs a new author, because the abandoned write
+	// has used the counter of the old one.
+	n.replica.RenewAuthor()
+	n.leave = &leaving{ticket: t} // blocks founding and meeting until that state is overwritten
+	n.write(now, nil, nil, func(_ time.Time, err error, out *effect.Output) {
+		n.leave = nil
+		out.Finish(t, err)
+	}, out)
+}
+
+// leaveRing begins the Leave with the ticket t on a member. It writes the node's tombstone, which is the entry that
+// shows the node as out, and then announces it.
+func (n *Node) leaveRing(now time.Time, t message.Ticket, out *effect.Output) {
+	// If all other members are down or stopped already, the leave does not end early merely because none can answer.
+	othersAbsent := n.absent.Len() == n.replica.Size-1
+	n.leave = &leaving{ticket: t, need: n.acksNeeded(), lonely: othersAbsent}
+
 	// The tombstone must also supersede the operations of an earlier stay in this ring, or one of them could win over
 	// the leave.
 	known := placement.Merge(n.replica.Known(n.replica.ID), n.past.Entry(n.replica.Ring, nil))
+	tombstone := replica.Operation{ID: n.replica.ID, Known: known, Op: placement.Op{Kind: placement.Tomb, Reason: placement.Left}}
 
 	// A durable node saves the tombstone before it announces it, so that the node is still out after a crash.
-	n.write(now, []replica.Operation{{ID: n.replica.ID, Known: known, Op: placement.Op{Kind: placement.Tomb, Reason: placement.Left}}}, nil,
-		func(now time.Time, err error, out *effect.Output) {
-			if err != nil {
-				n.leave = nil
-				out.Finish(t, err)
-				return
-			}
+	n.write(now, []replica.Operation{tombstone}, nil, func(now time.Time, err error, out *effect.Output) {
+		if err != nil {
+			n.leave = nil
+			out.Finish(t, err)
+			return
+		}
+		n.announceLeave(now, out)
+	}, out)
+}
 
-			// The tombstone has taken effect. Announce it at once, and repeat it for leaveTries Periods.
-			n.leave.own = n.replica.Own()
-			n.replica.Detector.Leave(now, &n.live)
-			n.live = liveness.Output{} // tickLeave sends the record instead
-			n.leave.rec = n.replica.Detector.Self()
-			n.leave.again, n.leave.until = now, now.Add(leaveTries*n.cfg.Period)
-			n.mesh.Wake(now) // makes the next tick due at once
-			n.tickLeave(now, out)
-		}, out)
-	return t
+// acksNeeded returns the number of acknowledgments that a leave waits for: a majority of the ring and at least two, as
+// far as there are other members. In a sparse mesh, the linked members suffice.
+func (n *Node) acksNeeded() int {
+	others, majority := n.replica.Size-1, n.replica.Size/2+1
+	need := min(others, max(2, majority))
+	if n.mesh.Sparse() {
+		need = min(need, max(n.mesh.Links(), 1))
+	}
+	return need
+}
+
+// announceLeave announces the node's tombstone, which has just taken effect. tickLeave repeats the announcement for
+// leaveTries Periods.
+func (n *Node) announceLeave(now time.Time, out *effect.Output) {
+	n.leave.own = n.replica.Own()
+	n.replica.Detector.Leave(now, &n.live)
+	n.live = liveness.Output{} // tickLeave sends the record instead
+	n.leave.rec = n.replica.Detector.Self()
+	n.leave.again, n.leave.until = now, now.Add(leaveTries*n.cfg.Period)
+	n.mesh.Wake(now) // makes the next tick due at once
+	n.tickLeave(now, out)
 }
 
 // tickLeave repeats the leave announcement, every half Period, to the peers that have not acknowledged it. It finishes

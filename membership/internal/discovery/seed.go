@@ -158,7 +158,12 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 		return nil, err
 	}
 
-	// Choose the targets.
+	addrs, targetErr := c.resolveTargets(ctx, chooseTargets(records, rng), partial)
+	return addrs, cmp.Or(err, targetErr)
+}
+
+// chooseTargets returns up to targetsMax random targets of the records, each as "host:port".
+func chooseTargets(records []*net.SRV, rng *rand.Rand) []string {
 	targets := make([]string, 0, len(records))
 	for _, r := range records {
 		if r.Target != "." { // "." means that the service is unavailable
@@ -167,15 +172,17 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 	}
 	slices.Sort(targets) // undo the resolver's shuffle, so that the order depends only on rng
 	rng.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
-	targets = targets[:min(len(targets), targetsMax)]
+	return targets[:min(len(targets), targetsMax)]
+}
 
-	// Resolve the targets concurrently. While a lookup hangs, the addresses found so far are passed to partial at
-	// intervals.
+// resolveTargets looks the targets up concurrently, and returns their addresses. While a lookup hangs, it passes the
+// addresses found so far to partial at intervals.
+func (c *Config) resolveTargets(ctx context.Context, targets []string, partial func([]string)) ([]string, error) {
 	found, errs := make([][]string, len(targets)), make([]error, len(targets))
 	done := make(chan int, len(targets))
 	for i, target := range targets {
 		go func() {
-			host, port, _ := net.SplitHostPort(target) // joined above
+			host, port, _ := net.SplitHostPort(target) // chooseTargets has joined them
 			found[i], errs[i] = c.host(ctx, host, port)
 			done <- i
 		}()
@@ -194,7 +201,7 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, parti
 			}
 		}
 	}
-	return addrs, cmp.Or(err, summary(errs))
+	return addrs, summary(errs)
 }
 
 // summary returns an error with the number of failed lookups and the first failure, or nil.

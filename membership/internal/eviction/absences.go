@@ -184,26 +184,24 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		return nil
 	}
 
-	// ahead is the number of members whose turns come before this node's. It omits flapping members, which may never
+	// earlier is the number of members whose turns come before this node's. It omits flapping members, which may never
 	// run for long enough to take their turns.
-	ahead := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
+	earlier := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
 	needsLease := a.cfg.SplitBrain == LeaseStays && a.unreachable() > 0
-	if ahead > 0 && needsLease || !a.stable(now, a.turns(min(ahead, turnsMax))) {
+	if needsLease && earlier > 0 {
+		return nil
+	}
+	if ownTurnHasCome := a.stable(now, a.turns(min(earlier, turnsMax))); !ownTurnHasCome {
 		return nil
 	}
 
-	// A member must have been down since both of these times. The second matters for a flapping member, whose changes
-	// do not restart the wait that stable has checked. activeTime omits the time for which this node was stalled, and
-	// could not learn of a return.
-	overdue := a.activeTime(now).Add(-a.cfg.RemoveDownAfter - a.turns(ahead))
-	settled := a.activeTime(now).Add(-a.cfg.StableAfter)
-
-	// A spared member is exempt from eviction, because this side did not get the lease.
+	// activeTime omits the time for which this node was stalled, and could not learn of a return.
+	active := a.activeTime(now)
 	for _, x := range a.list {
-		if x.spared && needsLease || x.since.After(overdue) || x.since.After(settled) {
-			continue
+		exempt := x.spared && needsLease // a member is spared if this side did not get the lease
+		if !exempt && a.downLongEnough(active, x.since, earlier) {
+			ops = a.appendEviction(ops, x)
 		}
-		ops = a.appendEviction(ops, x)
 	}
 
 	// A side may evict only if the strategy for a split brain allows it. A process that is displaced, because another
@@ -217,6 +215,16 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		return nil
 	}
 	return ops
+}
+
+// downLongEnough reports whether this node may evict a member that has been down from the time since. active is the
+// current [Absences.activeTime], and earlier is the number of members whose turns come before this node's.
+func (a *Absences) downLongEnough(active, since time.Time, earlier int) bool {
+	overdue := active.Add(-a.cfg.RemoveDownAfter - a.turns(earlier))
+
+	// This second limit matters for a flapping member, whose changes do not restart the wait that stable checks.
+	settled := active.Add(-a.cfg.StableAfter)
+	return !since.After(overdue) && !since.After(settled)
 }
 
 // Named returns the evictions of those of the given members that are absent or have no record. A

@@ -190,20 +190,25 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		}
 	}
 
-	// Once in each round, which lasts one Period, start the next regular probe. The local health multiplier also falls
-	// by one if it has not been adjusted for a while.
 	if d.turn <= d.now {
-		if d.elapsed(d.ailed, healthFor) {
-			d.adjustHealth(-1)
-		}
-		d.checkIsolation(out) // pings all monitored peers if none has answered for a while
-		d.nextTurn(out)
-
-		// All members share a clock of rounds. d.count reads that clock, on which a round has steps units. The next
-		// turn comes at this member's offset, d.phase, within the next round.
-		intoRound := time.Duration(d.count()%steps) * d.cfg.Period / steps
-		d.turn = d.now - intoRound + d.cfg.Period + d.phase
+		d.takeTurn(out)
 	}
+}
+
+// takeTurn does the work that is due once in each round, which lasts one Period, and schedules the next turn.
+func (d *Detector) takeTurn(out *Output) {
+	// The local health multiplier falls by one if it has not been adjusted for a while.
+	if d.elapsed(d.ailed, healthFor) {
+		d.adjustHealth(-1)
+	}
+	d.checkIsolation(out) // pings all monitored peers if none has answered for a while
+	d.nextTurn(out)       // starts the regular probe
+
+	// All members share a clock of rounds. d.count reads that clock, on which a round has steps units. The next turn
+	// comes at this member's offset, d.phase, within the next round.
+	intoRound := time.Duration(d.count()%steps) * d.cfg.Period / steps
+	nextRound := d.now - intoRound + d.cfg.Period
+	d.turn = nextRound + d.phase
 }
 
 // Lived returns now minus the time for which the member was stalled.

@@ -50,7 +50,7 @@ func (d *Detector) Broke(now time.Time, node string, hard bool, out *Output) {
 	if hard {
 		out.Dials = append(out.Dials, node)
 	} else if !d.probing(node) {
-		d.probe(node, false, out)
+		d.probe(node, extraProbe, out)
 	}
 }
 
@@ -63,20 +63,9 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 		return
 	}
 
-	// Without hard evidence, only a probe can decide. A broken link is also dialed again, because the next dial may be
-	// refused.
-	if !refused || !p.broke {
-		if p.broke && p.redials < redialsMax {
-			p.redials++
-			d.timers.add(d.now+d.cfg.Period/40, redial, node)
-		}
-		// Other members may have a link, so probe through them. A probe dials too, so one probe for each failed dial
-		// would loop. p.sought limits them to one in a Period. The argument false marks a probe outside the regular
-		// rounds.
-		if !d.probing(node) && (p.sought == 0 || d.now >= p.sought+d.cfg.Period) {
-			p.sought = d.now
-			d.probe(node, false, out)
-		}
+	crashed := refused && p.broke
+	if !crashed {
+		d.investigate(p, out)
 		return
 	}
 
@@ -88,6 +77,23 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 		d.timers.add(d.now+turn, speak, node)
 	} else {
 		d.reportCrash(node, out)
+	}
+}
+
+// investigate follows up a failed dial that is no hard evidence of a crash.
+func (d *Detector) investigate(p *peer, out *Output) {
+	// Dial a broken link again, because the next dial may be refused.
+	if p.broke && p.redials < redialsMax {
+		p.redials++
+		d.timers.add(d.now+d.cfg.Period/40, redial, p.node)
+	}
+
+	// Other members may have a link, so probe through them. A probe dials too, so one probe for each failed dial would
+	// loop. They are limited to one in a Period.
+	probedRecently := p.sought != 0 && d.now < p.sought+d.cfg.Period
+	if !d.probing(p.node) && !probedRecently {
+		p.sought = d.now
+		d.probe(p.node, extraProbe, out)
 	}
 }
 

@@ -16,6 +16,14 @@ const (
 	probesMax  = 64 // concurrent probes; approached only when many nodes are accused
 )
 
+// A probeKind says why a probe was started.
+type probeKind uint8
+
+const (
+	regularProbe probeKind = iota // the node's turn has come in a round
+	extraProbe                    // there is a sign of a failure, such as a suspicion or a failed dial
+)
+
 // A probe is a liveness check in progress. It pings the node, repeats the ping if the ack is
 // late, and then also asks other members to probe indirectly.
 type probe struct {
@@ -34,34 +42,36 @@ type probe struct {
 // nextTurn starts the regular probe of this round, unless the probe of an earlier round is still pending. A round lasts
 // one Period. A member with poor local health has longer timeouts, and so probes less often.
 func (d *Detector) nextTurn(out *Output) {
-	if n := len(d.peers.fallen); n > 0 {
-		// Also ping one random node that is down, with its record, which the node can refute. Its link may work again
-		// after a partition has healed.
-		node := d.peers.fallen[d.rng.IntN(n)].node
-		r, _ := d.recs.Get(node)
-		d.sendRecord(node, r, out)
-	}
+	d.pingRandomDownPeer(out)
 	if slices.ContainsFunc(d.probes, func(p probe) bool { return p.round }) {
 		return
 	}
 
-	// The members form a circle, on which d.place is this member's position. The number of the round, d.count()/steps,
-	// selects each member's target. The last argument of next is the length of a chain: 1 is this member's target, 2
-	// is the target of that target, and so on.
-	//
-	// The loop normally ends after the first target. A suspect target may fail to probe its own target, so this member
-	// follows the chain. Otherwise, when many nodes fail at once, most would be detected late.
-	for times := range turnMax {
-		p := d.peers.next(d.place, d.count()/steps, times+1)
+	// The number of the round gives every member a different target. The loop normally ends after this member's own.
+	// A suspect target may fail to probe its target, so this member goes on to that node too, and so on along the
+	// chain. Otherwise, when many nodes fail at once, most would be detected late.
+	roundNumber := d.count() / steps
+	for hops := 1; hops <= turnMax; hops++ {
+		p := d.peers.next(d.place, roundNumber, hops)
 		if p == nil {
 			return
 		}
 		if !d.probing(p.node) {
-			d.probe(p.node, true, out) // true: a regular probe
+			d.probe(p.node, regularProbe, out)
 		}
 		if d.status(p.node) == Alive {
 			return
 		}
+	}
+}
+
+// pingRandomDownPeer pings one random peer that is down, if there is any. Its link may work again after a partition has
+// healed. The ping carries the peer's record, so that the peer can refute it.
+func (d *Detector) pingRandomDownPeer(out *Output) {
+	if n := len(d.peers.fallen); n > 0 {
+		node := d.peers.fallen[d.rng.IntN(n)].node
+		r, _ := d.recs.Get(node)
+		d.sendRecord(node, r, out)
 	}
 }
 
@@ -81,7 +91,7 @@ func (d *Detector) probing(node string) bool {
 }
 
 // probe starts a probe of a node.
-func (d *Detector) probe(node string, round bool, out *Output) {
+func (d *Detector) probe(node string, kind probeKind, out *Output) {
 	if len(d.probes) >= probesMax {
 		return
 	}
@@ -90,7 +100,7 @@ func (d *Detector) probe(node string, round bool, out *Output) {
 	slack := time.Duration(1 + min(math.Round(d.penalty(node)), slackMax))
 	timeout := slack * d.scaled(d.cfg.Period*31/32) // ends before the next turn
 	d.probes = append(d.probes, probe{
-		node: node, seq: d.seq - 1, began: d.now, due: d.now, end: d.now + timeout, asked: -1, round: round,
+		node: node, seq: d.seq - 1, began: d.now, due: d.now, end: d.now + timeout, asked: -1, round: kind == regularProbe,
 	})
 	d.try(&d.probes[len(d.probes)-1], out)
 }
@@ -113,10 +123,7 @@ func (d *Detector) try(p *probe, out *Output) {
 		return
 	}
 
-	// The first ping has its own sequence number, so that its ack gives an unambiguous round-trip time. If the node is
-	// not listed as alive, the ping carries its record, so that the node can refute it.
-	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
-	p.pings++
+	d.sendPing(p, out)
 
 	// Schedule the next try. The helpers are asked only in the second and third quarters of a Period after the
 	// probe began, because later replies could miss its end.
@@ -131,6 +138,18 @@ func (d *Detector) try(p *probe, out *Output) {
 		}
 		p.due = min(d.now+quarter, p.end)
 	}
+}
+
+// sendPing sends the next ping of a probe. If the node is not listed as alive, the ping carries its record, so that the
+// node can refute it.
+func (d *Detector) sendPing(p *probe, out *Output) {
+	// The first ping has its own sequence number, so that its ack gives an unambiguous round-trip time.
+	seq := p.seq
+	if p.pings > 0 {
+		seq++
+	}
+	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: seq, Round: d.count(), Recs: d.refutable(p.node)}})
+	p.pings++
 }
 
 // timeout returns the delay before a ping is repeated: three times the peer's round-trip time,
@@ -254,7 +273,7 @@ func (d *Detector) probeFailed(p probe, out *Output) {
 		d.accuse(p.node, false, out)
 	}
 	if s := d.suspicions[p.node]; s == nil || s.accuserIndex(d.self.Node) >= 0 {
-		d.probe(p.node, false, out) // until it answers, or is down
+		d.probe(p.node, extraProbe, out) // until it answers, or is down
 	}
 }
 
@@ -282,20 +301,28 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	d.heal()
 	d.noteReach(m.Reach)
 
-	// A direct ack clears the peer's counts of failures. An ack that came through a helper shows that the node is
-	// alive, but not that the direct path works. astray counts such acks in a row.
-	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
+	switch peer := d.peers.byNode[p.node]; {
+	case peer == nil:
+	case from == p.node: // a direct ack
 		peer.astray, peer.failures = 0, 0
 		if p.seq == m.Seq { // the ack of a repeated ping would give a false round-trip time
 			d.measure(peer, d.now-p.began)
 		}
-	} else if peer != nil {
-		peer.astray, peer.strayed, peer.failures = min(peer.astray+1, 100), d.now, 0
-		if peer.linked {
-			out.Dials = append(out.Dials, p.node) // the link may be dead
-		}
+	default:
+		d.noteIndirectAck(peer, out)
 	}
 	d.learnAll(m.Recs, out) // merges the records that the ack carries
+}
+
+// noteIndirectAck records that a helper has relayed the ack of a peer. That shows that the peer is alive, but not that
+// the direct path works.
+func (d *Detector) noteIndirectAck(p *peer, out *Output) {
+	p.failures = 0
+	p.astray = min(p.astray+1, 100) // counts the indirect acks in a row
+	p.strayed = d.now
+	if p.linked {
+		out.Dials = append(out.Dials, p.node) // the link may be dead
+	}
 }
 
 // handleNack records that a helper is reachable, although the target did not answer it.

@@ -58,53 +58,64 @@ func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 	d.renew(next.Inc, next, out)
 }
 
-// learnOfSelf handles a record with this member's ID. If the record is newer than the member's own, the member normally
-// supersedes it. A higher incarnation does that within one run of the process, and a higher epoch across runs.
+// learnOfSelf handles a gossiped record r that has this member's own ID. It ignores r unless r is newer than the
+// member's own record.
 //
-// novel reports that r was stored instead, because this member has left or has given up its ID to a duplicate: another
-// running process with the same ID.
-func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
+// Records of one ID are ordered by epoch, which counts the member's runs, and within a run by incarnation. The member
+// normally publishes a record that is newer still, so that the others discard r. It stores r instead if it no longer
+// claims the ID, and stored reports that.
+func (d *Detector) learnOfSelf(r *Rec, out *Output) (stored bool) {
 	if !r.Newer(d.self) {
 		return false
 	}
 	if d.ended() {
-		if old, _ := d.recs.Get(r.Node); !r.Newer(old) {
-			return false
-		}
-		// r belongs to a later process with this ID, which a member that has ended does not contest.
-		d.recs.Set(r)
-		return true
+		// This member has left or has given up the ID, so it does not contest the record of a later process.
+		return d.storeIfNewer(r)
 	}
 
-	// own reports that r describes this very process. A suspicion of its current run is refuted with a higher
-	// incarnation. Being suspected suggests that this member is slow, so its local health multiplier rises too.
-	own := r.UID == d.self.UID && r.Born == d.self.Born
-	if own && r.Epoch == d.self.Epoch && r.Status != Left {
-		d.adjustHealth(1)
-		d.renew(r.Inc, *d.self, out)
+	// The usual case is that r shows the current run of this process as suspect or down.
+	sameProcess := r.UID == d.self.UID && r.Born == d.self.Born
+	accusesThisRun := sameProcess && r.Epoch == d.self.Epoch && r.Status != Left
+	if accusesThisRun {
+		d.refuteIncarnation(r.Inc, out)
 		return false
 	}
 
-	// Any other record, such as one from an earlier run or from a duplicate, needs a higher epoch to supersede it.
+	// Any other record, such as one of an earlier run or of another process, can be superseded only by a higher epoch.
 	if r.Epoch >= epochMax {
+		return false // there is no higher epoch
+	}
+	if !sameProcess && d.showsRunningDuplicate(r) {
+		if yielded := d.resolveClash(r, out); yielded {
+			return true // resolveClash has stored r
+		}
+	}
+	d.supersedeEpoch(r, out)
+	return false
+}
+
+// storeIfNewer stores r if it is newer than the stored record of its node, and reports whether it has done so.
+func (d *Detector) storeIfNewer(r *Rec) bool {
+	if old, _ := d.recs.Get(r.Node); !r.Newer(old) {
 		return false
 	}
+	d.recs.Set(r)
+	return true
+}
 
-	// clashed reports true if r comes from a running duplicate that keeps the ID.
-	if !own && d.clashed(r, out) {
-		return true
-	}
-
-	// Supersede r. The birth times decide between duplicates, so correct this one if a slow clock makes it seem the
-	// earlier. Remember r, so that clashed can recognize a process that supersedes this record in turn.
+// supersedeEpoch publishes this member's record with the epoch that follows the epoch of r.
+func (d *Detector) supersedeEpoch(r *Rec, out *Output) {
 	next := *d.self
 	next.Epoch, next.Inc = r.Epoch+1, 0
+
+	// Birth times decide between duplicates, so correct this process's time if a slow clock makes it seem the earlier.
 	if d.arrivedAfter(r) {
 		next.Born = r.Born + 1
 	}
+
+	// Remember the process of r, so that showsRunningDuplicate recognizes it if it supersedes the new record in turn.
 	d.duplicate = duplicate{uid: r.UID, born: r.Born, above: next.Epoch}
 	d.publishSelf(next, out)
-	return false
 }
 
 // arrivalLasts is the number of Periods after its first link in which a process loads the ring's records.
@@ -112,7 +123,7 @@ const arrivalLasts = 5
 
 // arrivedAfter reports whether this process is later than that of r, although their clocks disagree.
 // That is so if it finds r on its arrival, with a birth time that is still to come. Only the first
-// record that it supersedes counts, so that both birth times are final before [Detector.clashed]
+// record that it supersedes counts, so that both birth times are final before [Detector.resolveClash]
 // compares them.
 func (d *Detector) arrivedAfter(r *Rec) bool {
 	now := d.start.Add(d.held + d.now)
@@ -124,14 +135,16 @@ func (d *Detector) arrivedAfter(r *Rec) bool {
 	return r.Born > unixMilli(now) && r.Born >= d.self.Born && r.Born != d.self.Born+1
 }
 
-// clashed detects a running duplicate: a process that has superseded the very epoch with which
-// this member superseded it, which an earlier run cannot do. It emits a Clash. The process
-// that loses by [Precedes] gives up the ID, and clashed reports whether that is this one.
-func (d *Detector) clashed(r *Rec, out *Output) bool {
-	v := d.duplicate
-	if r.UID != v.uid || r.Born != v.born || r.Epoch != v.above+1 {
-		return false
-	}
+// showsRunningDuplicate reports whether r comes from another running process with this member's ID. Such a process has
+// superseded the very epoch with which this member superseded it, which an earlier run cannot do.
+func (d *Detector) showsRunningDuplicate(r *Rec) bool {
+	last := d.duplicate
+	return r.UID == last.uid && r.Born == last.born && r.Epoch == last.above+1
+}
+
+// resolveClash emits a Clash for the record r of a running duplicate. The process that loses by [Precedes] gives up the
+// ID. If that is this process, resolveClash stores r and reports true.
+func (d *Detector) resolveClash(r *Rec, out *Output) (yielded bool) {
 	loses := Precedes(r.Born, d.self.Born, d.admitted)
 	if r.Born == d.self.Born {
 		loses = string(d.self.UID[:]) > string(r.UID[:])
@@ -150,9 +163,15 @@ func (d *Detector) clashed(r *Rec, out *Output) bool {
 // accusation is outdated or other members would ignore it too.
 func (d *Detector) refute(a Accusation, out *Output) {
 	if a.about(d.self) && !d.ended() && d.accepts(a.From) {
-		d.adjustHealth(1)
-		d.renew(a.Inc, *d.self, out)
+		d.refuteIncarnation(a.Inc, out)
 	}
+}
+
+// refuteIncarnation publishes a record that supersedes the accused incarnation inc. Being accused suggests that this
+// member is slow, so its local health multiplier rises too.
+func (d *Detector) refuteIncarnation(inc uint32, out *Output) {
+	d.adjustHealth(1)
+	d.renew(inc, *d.self, out)
 }
 
 // renew publishes r with the incarnation after inc, or with a new epoch if inc would overflow.

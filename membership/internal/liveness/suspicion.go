@@ -76,7 +76,7 @@ func (d *Detector) rank(node string) (rank int) {
 func (d *Detector) probeSuspect(node string, out *Output) {
 	p, s := d.peers.byNode[node], d.suspicions[node]
 	if s != nil && p != nil && p.watched && len(s.confirmations) <= enoughConfirmations && !d.probing(node) {
-		d.probe(node, false, out)
+		d.probe(node, extraProbe, out)
 	}
 }
 

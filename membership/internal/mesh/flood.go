@@ -22,20 +22,8 @@ const newcomerFor = linkDelayMax + 2
 // positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
 // copy along each of those circles.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
-	// Count the neighbors, which are the wanted peers, and how many of them are linked. peers.list has all peers.
-	// peers.active is the shorter list that includes the neighbors, the former neighbors and the newcomers.
-	wanted, linked := 0, 0
-	for _, p := range m.peers.active {
-		if !p.wanted() {
-			continue
-		}
-		wanted++
-		if p.Member() {
-			linked++
-		}
-	}
-
 	// A full mesh floods on every link to a member, and so does a node that lacks half of its neighbors.
+	wanted, linked := m.countNeighbors()
 	if !m.around.sparse || 2*linked <= wanted {
 		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
@@ -47,21 +35,38 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 			next = append(next, id)
 		}
 	}
+	onlySuccessors := successors > 0 && len(next) == successors
 
-	// The function reports the peers to omit.
-	return slices.DeleteFunc(slices.Clone(m.peers.active), func(p *Peer) bool {
+	omit := func(p *Peer) bool {
 		switch {
 		case !p.Member():
 			return true
 		case m.isNewcomer(now, p):
 			return false
-		case successors > 0 && len(next) == successors:
+		case onlySuccessors:
 			return !slices.Contains(next, p.ID)
 		}
 
 		// A kept peer that is not wanted is a former neighbor. Its link stays open until membership is stable.
 		return !p.wanted() && !p.kept()
-	})
+	}
+
+	// peers.active is the short list of peers that includes the neighbors, the former neighbors and the newcomers.
+	return slices.DeleteFunc(slices.Clone(m.peers.active), omit)
+}
+
+// countNeighbors returns the number of neighbors, which are the wanted peers, and how many of them are linked members.
+func (m *Mesh) countNeighbors() (wanted, linked int) {
+	for _, p := range m.peers.active {
+		if !p.wanted() {
+			continue
+		}
+		wanted++
+		if p.Member() {
+			linked++
+		}
+	}
+	return wanted, linked
 }
 
 // arrived notes that a member has joined or returned, if there is a link to it.

@@ -157,15 +157,7 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 			continue
 		}
 
-		// at is when the change is due: a quarter of a Period after the last change of membership, but at most
-		// linkDelayMax Periods after it was requested. A dial also waits for the time that want has chosen.
-		at := m.calm.Add(m.cfg.Period / 4)
-		if latest := p.since.Add(linkDelayMax * m.cfg.Period); latest.Before(at) {
-			at = latest
-		}
-		if p.wanted() && p.openAt.After(at) {
-			at = p.openAt
-		}
+		at := m.linkChangeDue(p)
 		if hurry {
 			at = now
 		}
@@ -183,6 +175,21 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 			}
 		}
 	}
+}
+
+// linkChangeDue returns the time at which the link to p is to be opened or closed. That is a quarter of a Period after
+// the last change of membership, but at most linkDelayMax Periods after the request.
+func (m *Mesh) linkChangeDue(p *Peer) time.Time {
+	at := m.calm.Add(m.cfg.Period / 4)
+	if latest := p.since.Add(linkDelayMax * m.cfg.Period); latest.Before(at) {
+		at = latest
+	}
+
+	// A dial also waits for the time that want has chosen.
+	if p.wanted() && p.openAt.After(at) {
+		at = p.openAt
+	}
+	return at
 }
 
 // keep asks the driver to maintain the link to a peer, and starts probing it.
@@ -236,44 +243,51 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 		return
 	}
 
-	// If the driver keeps a link to the member, start probing it with its first record, and follow its address.
 	if p := m.peers.get(id); p != nil && p.kept() {
 		_, op := e.Winner(m.replica.Policy())
-		before := op.Addr // the only known address if it had no record
-		if c.Old == nil {
-			m.replica.Detector.Watch(id)
-		} else {
-			before = c.Old.Addr
-		}
-		if before != c.New.Addr { // the next redial must use the new address
-			out.Link(effect.Keep, id, m.replica.AddrOf(id))
-		}
+		m.updateKeptLink(c, op.Addr, out)
 	}
-
 	m.watchForeign(id) // in a sparse mesh, nothing else would probe a member that seems to be in another ring
-	isDown := c.New.Status >= liveness.Down
 
 	// A member whose first record shows it alive may be closer than a current neighbor.
+	isDown := c.New.Status >= liveness.Down
 	if c.Old == nil && !isDown && m.around.sparse {
 		m.consider(now, id, out)
 	}
+	m.updateAbsence(now, c, out)
+}
 
-	// The rest concerns a member that has gone down or has returned. If neither happened, only a restart is noted, so
-	// that a flapping member is recognized.
-	if isDown == m.absent.Has(id) {
-		if !isDown && c.Old != nil && c.Old.Epoch != c.New.Epoch {
-			m.absent.Restarted(now, id)
-		}
-		return
-	}
-	if isDown {
-		m.noteDown(now, c.New)
+// updateKeptLink acts on a change of the record of a member to which the driver keeps a link. It starts to probe the
+// member with its first record, and follows its address. entryAddr is the address in the member's entry.
+func (m *Mesh) updateKeptLink(c liveness.Change, entryAddr string, out *effect.Output) {
+	id := c.New.Node
+	oldAddr := entryAddr // the only known address if the member had no record
+	if c.Old == nil {
+		m.replica.Detector.Watch(id)
 	} else {
+		oldAddr = c.Old.Addr
+	}
+	if oldAddr != c.New.Addr { // the next redial must use the new address
+		out.Link(effect.Keep, id, m.replica.AddrOf(id))
+	}
+}
+
+// updateAbsence records that a member has gone down, returned or restarted, if the change c shows that.
+func (m *Mesh) updateAbsence(now time.Time, c liveness.Change, out *effect.Output) {
+	id := c.New.Node
+	wasDown, isDown := m.absent.Has(id), c.New.Status >= liveness.Down
+	restarted := c.Old != nil && c.Old.Epoch != c.New.Epoch
+	switch {
+	case isDown && !wasDown:
+		m.noteDown(now, c.New)
+	case wasDown && !isDown:
 		m.absent.Returned(now, id)
 		m.arrived(now, id)
 		m.redialAll(out) // a partition may have healed
+	case !isDown && restarted:
+		m.absent.Restarted(now, id) // so that a flapping member is recognized
 	}
-	if m.around.sparse {
+	if isDown != wasDown && m.around.sparse {
 		m.rearrange(now, id, out)
 	}
 }

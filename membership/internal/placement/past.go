@@ -111,28 +111,35 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 	}
 	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
 
-	// Compute the clock of the operations that the kept ones have superseded. For each author, dot.Count is lowered to
-	// the last such operation. The errors here and below are impossible, because the dots come from a valid entry.
-	var superseded vectorclock.Clock
-	past, recorded := e.pastOf(author)
-	for dot := range e.Context().Dots() {
-		switch i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor }); {
-		case i >= 0: // the author's operations before the kept one are superseded
-			dot.Count = kept[i].Count - 1
-		case recorded: // of any other author, the kept operations have recorded what they have seen
-			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])
-		case !author(dot.Actor): // without a record, only the selected authors count
-			continue
-		}
-		if dot.Count > 0 {
-			_, _ = superseded.Witness(dot, 0)
-		}
-	}
-
-	// Write the kept operations again, on top of that clock.
+	// Write the kept operations again, on top of the operations that they have superseded. Put cannot fail, because
+	// the dots come from a valid entry.
+	superseded := e.supersededBy(kept, author)
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {
 		_, _ = part.Put(&superseded, dot.Actor, ops[dot])
 	}
 	return newEntry(e.id, part)
+}
+
+// supersededBy returns the clock of the operations that the kept operations of e have superseded. A dot names one
+// operation, by its author and that author's counter. selected reports the authors that [Entry.Only] keeps.
+func (e *Entry) supersededBy(kept []vectorclock.Dot, selected func(actor string) bool) (superseded vectorclock.Clock) {
+	past, recorded := e.pastOf(selected)
+
+	// For each author in the entry's history, lower dot.Count to the last superseded operation.
+	for dot := range e.Context().Dots() {
+		i := slices.IndexFunc(kept, func(k vectorclock.Dot) bool { return k.Actor == dot.Actor })
+		switch {
+		case i >= 0: // the author's operations before the kept one are superseded
+			dot.Count = kept[i].Count - 1
+		case recorded: // of any other author, the kept operations have recorded what they have seen
+			dot.Count = min(dot.Count, past[xxh3.HashString(dot.Actor)])
+		case !selected(dot.Actor): // without a record, only the selected authors count
+			continue
+		}
+		if dot.Count > 0 {
+			_, _ = superseded.Witness(dot, 0) // cannot fail, because the dot comes from a valid entry
+		}
+	}
+	return superseded
 }

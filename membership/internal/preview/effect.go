@@ -111,22 +111,28 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 		return err
 	}
 
-	// Add up the ranges of keys that have no running majority, and from which x removes a replica that is down. The
-	// return of that replica might have restored the majority.
+	// Add up the share of the keys whose majority x gives up.
 	share := 0.0
 	for r, replicas := range ranges {
-		running, abandoned := 0, false
-		for _, id := range replicas {
-			if slices.Contains(down, id) {
-				abandoned = abandoned || slices.Contains(x.Remove, id)
-			} else {
-				running++
-			}
-		}
-		if abandoned && running <= s.Copies/2 {
+		if x.abandonsMajority(replicas, s.Copies, down) {
 			share += float64(r.Len()) / (1 << hashring.PositionBits)
 		}
 	}
 	e.NoMajority = max(e.NoMajority, share)
 	return nil
+}
+
+// abandonsMajority reports whether a key with the given replicas has no running majority of its copies, and x removes
+// one of its replicas that are down. The return of that replica might have restored the majority.
+func (x Changes) abandonsMajority(replicas []string, copies int, down []string) bool {
+	running, removesDown := 0, false
+	for _, id := range replicas {
+		switch {
+		case !slices.Contains(down, id):
+			running++
+		case slices.Contains(x.Remove, id):
+			removesDown = true
+		}
+	}
+	return removesDown && running <= copies/2
 }
