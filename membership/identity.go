@@ -16,11 +16,12 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 		return nil
 	}
 
-	// Record the link, and find out from its handshake how the peer's ring relates to this node's. The second argument
-	// says that the peer is expected to be in this ring: its ID is a member's, and has a liveness record.
+	// Record the link, and find out from its handshake how the peer's ring relates to this node's. A member that has a
+	// liveness record is expected to be in this ring.
 	id := link.Node()
 	listed, heard := c.lists(id)
-	rel := c.identities.Track(link, listed && heard)
+	expectedInRing := listed && heard
+	rel := c.identities.Track(link, expectedInRing)
 
 	// The peer may have restarted, and forgotten the permits that it has granted for its pools on earlier links. Void
 	// them before the new link carries any request.

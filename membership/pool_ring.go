@@ -28,28 +28,31 @@ func (p *Pool) Ring() *hashring.Snapshot {
 		return last.ring
 	}
 
-	// Apply the differences between the cached view and the current one. The cached ring cannot serve as a base if its
-	// update failed (late), if the settings differ, or if the node has gained or lost its ring. The update then starts
-	// from an empty view and an empty ring.
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v, old := p.c.view.Load(), new(view)
+	v := p.c.view.Load()
 	last, empty := r.last.Load(), p.hasNoRing(v)
-	if last != nil && !last.late && last.of.settings == v.settings && last.empty == empty {
-		old = last.of
+
+	// Choose the base: the view whose differences from v are applied to r.ring. The cached view cannot serve if its own
+	// update failed, if the settings differ, or if the node has gained or lost its ring. The update then starts from an
+	// empty view and an empty ring.
+	base := new(view)
+	updatable := last != nil && !last.outdated && last.of.settings == v.settings && last.empty == empty
+	if updatable {
+		base = last.of
 	} else {
 		r.ring, _ = hashring.New(ringOptions(v.settings)) // members validate the settings
 	}
 
 	var err error
 	if !empty {
-		err = r.ring.Update(func(tx *hashring.Tx) error { return p.change(tx, old, v) })
+		err = r.ring.Update(func(tx *hashring.Tx) error { return p.change(tx, base, v) })
 	}
 	if err != nil { // unexpected, because members validate IDs and weights before they apply a change
 		p.c.log.Error("failed to apply membership change to the ring", "pool", p.name, "err", err)
 	}
 
-	next := &placed{of: v, ring: r.ring.Snapshot(), late: err != nil, empty: empty}
+	next := &placed{of: v, ring: r.ring.Snapshot(), outdated: err != nil, empty: empty}
 	r.last.Store(next)
 	return next.ring
 }
