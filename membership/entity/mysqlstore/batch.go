@@ -213,21 +213,26 @@ func (b *batch) writeStates(now int64) error {
 		}
 	}
 
-	// A new row is inserted without an upsert, so that a concurrent creation fails instead of being overwritten. The
-	// last argument of insert is the clause for an existing row.
-	switch err := b.insert(statesTable, created, ""); {
-	case number(err) == duplicateEntry:
-		return errRaced
-	case sqlbase.AsLock(err) != nil:
-		sqlbase.AsLock(err).NewStates = true // the lock has blocked the creation of states
-		return err
-	case err != nil:
+	if err := b.createStates(created); err != nil {
 		return err
 	}
 	if err := b.insert(statesTable, swapped, replacing("version", "deleted", "state")); err != nil {
 		return err
 	}
 	return b.insert(statesTable, committed, statesTable.replace)
+}
+
+// createStates inserts new rows without an upsert, so that a concurrent creation fails instead of being overwritten.
+func (b *batch) createStates(rows [][]any) error {
+	const noUpsert = ""
+	err := b.insert(statesTable, rows, noUpsert)
+	if number(err) == duplicateEntry {
+		return errRaced
+	}
+	if lock := sqlbase.AsLock(err); lock != nil {
+		lock.NewStates = true // the lock has blocked the creation of states
+	}
+	return err
 }
 
 // writeDocuments writes the documents. If the table rejects any, it records them in b.rejected.

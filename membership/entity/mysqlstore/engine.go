@@ -159,20 +159,24 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 		return nil, nil, err
 	}
 
-	// Expand the placeholders of the statements for this engine.
 	e.database = cmp.Or(e.keyspace, database.String)
+	e.fill = e.filler()
+	return e, ranges, nil
+}
+
+// filler returns the function that expands the placeholders of a statement for this engine.
+func (e *engine) filler() func(string) string {
 	stale := e.replica // fails a read of a key
-	if c.AllowReadOnly {
+	if e.config.AllowReadOnly {
 		stale = `0`
 	}
-	e.fill = strings.NewReplacer(
+	return strings.NewReplacer(
 		"{table}", e.quoted(""), "{queue}", e.quoted("_queue"), "{docs}", e.quoted("_docs"), "{key}", "`key`",
 		"{requests}", e.quoted("_requests"),
 		"SELECT ", e.read, "{replica}", e.replica, "{stale}", stale,
 		// UNIX_TIMESTAMP(NOW(6)) is ambiguous when daylight saving time ends.
 		"{now}", `TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(6))`,
 	).Replace
-	return e, ranges, nil
 }
 
 func (e *engine) vitess() bool { return e.keyspace != "" }

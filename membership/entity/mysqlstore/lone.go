@@ -29,7 +29,7 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 		return err
 	})
 
-	// The statement changes all rows or none. The last argument of Fail tells whether it certainly had no effect.
+	// The statement changes all rows or none.
 	switch {
 	case err == nil && changed == len(writes):
 		sh.lastLone.Store(new(time.Now())) // a write that follows soon uses a simpler statement
@@ -39,9 +39,10 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	case err == nil && changed == 0:
 		return false // a transaction tells a conflict from a lock or a replica
 	case err == nil:
-		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), false)
+		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), sqlbase.MayHaveCommitted)
 	default:
-		sh.db.Fail(writes, err, refused(err) || c.unsent(err))
+		noEffect := refused(err) || c.unsent(err)
+		sh.db.Fail(writes, err, noEffect)
 	}
 	return true
 }

@@ -88,17 +88,24 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 			last = s.probe(ctx, file)
 		}
 
-		// The cases without a body are errors that may pass, so the loop tries again. The default includes success.
-		switch n := number(last); {
-		case s.outsideVSchema(last):
+		if s.outsideVSchema(last) {
 			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, last)
-		case n == duplicateColumn, n == duplicateIndex: // another process, or a shard whose error hides that of another
-		case n == unknownColumn: // a gateway learns of columns asynchronously
-		case transient(last), s.limitsWholeStatement(file) && passing(last):
-		default:
+		}
+		if !s.migrationMayRecover(file, last) { // which includes success
 			return last
 		}
 	}
+}
+
+// migrationMayRecover reports whether err, the result of applying a file, is an error that another try may overcome.
+func (s *Store) migrationMayRecover(file string, err error) bool {
+	switch number(err) {
+	case duplicateColumn, duplicateIndex: // another process, or a shard whose error hides that of another
+		return true
+	case unknownColumn: // a gateway learns of columns asynchronously
+		return true
+	}
+	return transient(err) || s.limitsWholeStatement(file) && passing(err)
 }
 
 // definition matches the statement of a file that changes the schema. Vitess cannot run the others.

@@ -109,33 +109,10 @@ type rowUpdate struct {
 func (c conn) updateQueue(updates []rowUpdate) error {
 	for updates := range slices.Chunk(updates, maxCases) {
 		var refs []ref
-		cases := make(map[string][]any) // pairs of an ID and a value, by column
-		varies := make(map[string]bool)
 		for _, u := range updates {
 			refs = append(refs, u.ref)
-			for column, value := range u.values {
-				cases[column] = append(cases[column], []byte(u.ref.id), value)
-				if value != cases[column][1] {
-					varies[column] = true
-				}
-			}
 		}
-
-		// A column that gets one value in all rows is assigned directly. Any other gets a CASE with a value for each
-		// ID.
-		var assignments []string
-		var values []any
-		for _, column := range slices.Sorted(maps.Keys(cases)) {
-			rows := len(cases[column]) / 2
-			if rows == len(updates) && !varies[column] {
-				assignments = append(assignments, column+` = ?`)
-				values = append(values, cases[column][1])
-				continue
-			}
-			assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
-			values = append(values, cases[column]...)
-		}
-
+		assignments, values := columnAssignments(updates)
 		condition, args := where(queueTable, refs)
 		statement := `UPDATE {queue} FORCE INDEX (PRIMARY) SET ` + strings.Join(assignments, ", ") + condition
 		if _, err := c.exec(statement, append(values, args...)...); err != nil {
@@ -143,4 +120,32 @@ func (c conn) updateQueue(updates []rowUpdate) error {
 		}
 	}
 	return nil
+}
+
+// columnAssignments returns the assignments of an UPDATE that applies all updates, and the values of their parameters.
+// A column that gets the same value in all rows is assigned directly. Any other gets a CASE with a value for each ID.
+func columnAssignments(updates []rowUpdate) (assignments []string, values []any) {
+	const firstValue = 1            // the index of the value in the first pair
+	pairs := make(map[string][]any) // the ID and the value of each row, by column
+	varies := make(map[string]bool)
+	for _, u := range updates {
+		for column, value := range u.values {
+			pairs[column] = append(pairs[column], []byte(u.ref.id), value)
+			if value != pairs[column][firstValue] {
+				varies[column] = true
+			}
+		}
+	}
+
+	for _, column := range slices.Sorted(maps.Keys(pairs)) {
+		rows := len(pairs[column]) / 2
+		if rows == len(updates) && !varies[column] {
+			assignments = append(assignments, column+` = ?`)
+			values = append(values, pairs[column][firstValue])
+			continue
+		}
+		assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
+		values = append(values, pairs[column]...)
+	}
+	return assignments, values
 }

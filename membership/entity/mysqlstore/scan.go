@@ -112,17 +112,12 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 	// A page lies within one shard.
 	sh = s.shards.of(string(after) + "\x00") // the least string that follows
 	limit := min(w.limit, sqlbase.BulkRows)
-	source, args := `FORCE INDEX (PRIMARY) WHERE`, slices.Clone(w.sizeArgs)
-	if w.kindID != nil {
-		source, args = `FORCE INDEX (by_kind) WHERE kind_id = ? AND`, append(args, w.kindID)
-	}
+	statement, args := w.pageQuery(sh, after, limit)
 
 	type row struct {
 		id   string
 		size sql.Null[int]
 	}
-	statement := `SELECT id, ` + w.size + ` FROM ` + w.table.name + ` ` + source + ` id > ?` + sh.within(w.table) + ` ORDER BY id LIMIT ?`
-	args = append(args, blob(after), limit)
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.size) }
 
 	// The function current makes the read fail on a replica, unless Config.AllowReadOnly is set.
@@ -147,4 +142,16 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 		next = sh.last
 	}
 	return sh, wanted, hex.EncodeToString([]byte(next)), nil
+}
+
+// pageQuery returns the query for the ID and the size of up to limit rows of sh, whose IDs follow after.
+func (w walk) pageQuery(sh *shard, after []byte, limit int) (statement string, args []any) {
+	args = slices.Clone(w.sizeArgs)
+	source := `FORCE INDEX (PRIMARY) WHERE`
+	if w.kindID != nil {
+		source = `FORCE INDEX (by_kind) WHERE kind_id = ? AND`
+		args = append(args, w.kindID)
+	}
+	statement = `SELECT id, ` + w.size + ` FROM ` + w.table.name + ` ` + source + ` id > ?` + sh.within(w.table) + ` ORDER BY id LIMIT ?`
+	return statement, append(args, blob(after), limit)
 }

@@ -32,18 +32,17 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	b := &batch{conn: sh.conn(ctx, session), writes: writes}
 	err := session.Run(ctx, func() error { return b.transact(b.apply) })
 
-	// The last argument of Fail tells whether the transaction certainly had no effect.
 	switch {
 	case err == nil:
-	case errors.As(err, new(commitError)): // the commit may have taken effect
-		sh.db.Fail(b.writes, err, false)
+	case errors.As(err, new(commitError)):
+		sh.db.Fail(b.writes, err, sqlbase.MayHaveCommitted)
 	case errors.Is(err, entity.ErrDocument):
 		// The table has rejected a document. Repeat the writes of the rejected ones alone, so that only they fail.
 		sqlbase.Isolate(b.writes, err, func(w *sqlbase.Write) bool { return b.rejected[string(w.ID[:])] })
 	case ctx.Err() != nil: // the deadline is not the caller's
-		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), true)
+		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), sqlbase.WithoutEffect)
 	default:
-		sh.db.Fail(b.writes, err, true)
+		sh.db.Fail(b.writes, err, sqlbase.WithoutEffect)
 	}
 }
 

@@ -19,7 +19,8 @@ type leaseStatements struct{ upcoming, reschedule, kinds string }
 // newLeaseStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler].
 func newLeaseStatements(fill func(string) string) leaseStatements {
 	return leaseStatements{
-		// The arguments are the kinds, the earliest due, the lookahead, the keys to skip, and the limit for each kind.
+		// $1 kinds, $2 earliest due time or NULL, $3 lookahead, $4 keys whose messages to skip, $5 limit on the rows of
+		// each kind. Times are in microseconds, and hexList encodes the two lists.
 		//
 		// The join yields the time even if no row matches. A subquery hides the limit from the planner, which then
 		// reads the index in order even if its statistics promise that few rows are due. The outer LIMIT NULL removes
@@ -36,7 +37,7 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 				) AS earliest LIMIT (SELECT NULL::bigint)
 			) AS found ON true WHERE {replan}`),
 
-		// The statement applies a list of [leaseChange]. It waits for no lock, so it cannot deadlock with a batch of
+		// $1 JSON array of [leaseChange]. The statement waits for no lock, so it cannot deadlock with a batch of
 		// commits. A crash of the server may undo it, which only makes the rows due at their earlier times.
 		reschedule: fill(`UPDATE {queue} AS q SET attempts = c.attempts, due = ` + markedDue + `
 			FROM json_to_recordset($1::text::json)
@@ -44,7 +45,7 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 			WHERE ` + changeApplies() + `
 			RETURNING q.id, q.kind, q.key, q.method, CASE WHEN c.with_body THEN q.body END, ` + micros("q.created") + `, ` + micros("q.due") + `, q.attempts`),
 
-		// Each step seeks the next kind in an index, whereas DISTINCT would read all of it.
+		// $1 least kind to return. Each step seeks the next kind in an index, whereas DISTINCT would read all of it.
 		kinds: fill(`WITH RECURSIVE found (kind) AS (
 				(SELECT kind FROM {queue} WHERE kind >= $1::bytea ORDER BY kind LIMIT 1) UNION ALL
 				SELECT (SELECT q.kind FROM {queue} AS q WHERE q.kind > found.kind ORDER BY q.kind LIMIT 1) FROM found WHERE found.kind IS NOT NULL

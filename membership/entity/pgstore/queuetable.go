@@ -28,11 +28,33 @@ func (s *TxStore) bind(ctx context.Context) (err error) {
 // A queueTable implements [store.QueueTable] and [store.Finder], with one statement for each call of a host.
 type queueTable struct{ *TxStore }
 
-// tableStatements holds the SQL of a [queueTable].
+// tableStatements holds the SQL of a [queueTable]. [filler] explains the placeholders in braces.
+//
+// A ready row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc
+// is a range of positions.
 type tableStatements struct {
-	oldestScheduled, newestScheduled, ready, held, change     string
-	list, oldestWindow, newestWindow, complete, measure, find string
+	searchStatements
+	listingStatements
+	held, change, measure string
 }
+
+func newTableStatements(fill func(string) string) tableStatements {
+	return tableStatements{
+		searchStatements:  newSearchStatements(fill),
+		listingStatements: newListingStatements(fill),
+		held:              fill(headersAndTime(heldRows)),
+		change:            fill(changeStatement()),
+		measure:           fill(measureStatement()),
+	}
+}
+
+// ofKind is the condition that a row has the kind $1. The subquery hides the kind from the planner. For a kind that its
+// statistics lack, the planner would expect no rows, and might sort the whole kind.
+const ofKind = `kind = (SELECT $1::bytea)`
+
+// hiddenLimit limits a query to $3 rows. The planner cannot see this limit, so it reads the index in order even if it
+// expects few rows.
+const hiddenLimit = ` LIMIT (SELECT $3::bigint)`
 
 // rowColumns returns the columns of [sqlbase.ScanRow] for a row named q.
 func rowColumns(lastError, body string) string {
@@ -40,51 +62,55 @@ func rowColumns(lastError, body string) string {
 		CASE WHEN q.status_due IS NOT NULL THEN ` + micros("q.status_due") + ` END, q.crashes, ` + lastError + `, ` + body
 }
 
-// newTableStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler]. A
-// ready row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc is
-// a range of positions.
-func newTableStatements(fill func(string) string) tableStatements {
+// rowsAndTime returns a query for the given rows, without their bodies. It adds a row without an ID, whose due is the
+// server's time. LastError is the expression for a row's last error.
+func rowsAndTime(lastError, rows string) string {
+	return `SELECT ` + rowColumns(lastError, "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
+			UNION ALL SELECT '', '', '', '', 0, 0, ` + micros("now()") + `, 0, 0, NULL, NULL, 0::smallint, NULL, NULL`
+}
+
+// headersAndTime is like rowsAndTime, but omits the last errors.
+func headersAndTime(rows string) string { return rowsAndTime("NULL::text", rows) }
+
+// searchStatements holds the SQL by which a host finds the rows to run. Each statement takes $1 kind, $2 earliest due
+// time or NULL, $3 limit on rows.
+type searchStatements struct{ oldestScheduled, newestScheduled, ready string }
+
+func newSearchStatements(fill func(string) string) searchStatements {
 	// Only the index on positions has this expression, so the planner cannot prefer the index on (kind, due).
 	const due = `due AT TIME ZONE 'UTC'`
 	const from = due + ` >= coalesce($2::text::timestamptz AT TIME ZONE 'UTC', '-infinity')`
 
-	// The subquery hides the kind from the planner. For a kind that its statistics lack, the planner would expect no
-	// rows, and might sort the whole kind.
-	const ofKind = `kind = (SELECT $1::bytea)`
-
-	// The planner cannot see these limits, so it reads the index in order even if it expects few rows.
-	const limit = ` LIMIT (SELECT $3::bigint)`
-
-	// withTime adds a row without an ID, whose due is the server's time.
-	withTime := func(lastError, rows string) string {
-		return fill(`SELECT ` + rowColumns(lastError, "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
-			UNION ALL SELECT '', '', '', '', 0, 0, ` + micros("now()") + `, 0, 0, NULL, NULL, 0::smallint, NULL, NULL`)
-	}
-	headers := func(rows string) string { return withTime("NULL::text", rows) }
-	const window = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND due >= coalesce($2::text::timestamptz, '-infinity')
-		AND due <= now() + $4::bigint * interval '1 microsecond' ORDER BY due`
-	const windowError = `CASE WHEN $5::boolean THEN q.last_error END`
-	const byID = ` FROM {queue} AS q WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`
 	const scheduled = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos = -1 AND ` + from + `
 		AND ` + due + ` <= (now() + $4::bigint * interval '1 microsecond') AT TIME ZONE 'UTC' ORDER BY ` + due
-	const oldest = `
-		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
-		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
-	const newDue = `coalesce(c.due, ` + markedDue + `)`
+	return searchStatements{
+		// $4 lookahead in microseconds.
+		oldestScheduled: fill(headersAndTime(scheduled + hiddenLimit)),
+		newestScheduled: fill(headersAndTime(scheduled + ` DESC` + hiddenLimit)),
 
-	return tableStatements{
-		oldestScheduled: headers(scheduled + limit),
-		newestScheduled: headers(scheduled + ` DESC` + limit),
-
+		// $4 first position of each arc, $5 last position of each arc, $6 limit on the rows of one arc.
+		//
 		// The subqueries hide the number of arcs, whose estimated cost could start the JIT compiler.
-		ready: headers(`SELECT found.*
+		ready: fill(headersAndTime(`SELECT found.*
 			FROM unnest((SELECT $4::text::bigint[]), (SELECT $5::text::bigint[])) WITH ORDINALITY AS arc (low, high, n), LATERAL (
 				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + ` LIMIT (SELECT $6::bigint)
-			) AS found ORDER BY n` + limit),
+			) AS found ORDER BY n` + hiddenLimit)),
+	}
+}
 
-		// The first part finds the leased rows, and the second the new messages that are left to their senders. LIMIT
-		// NULL removes no row, but makes the planner read the two indexes in order.
-		held: headers(`SELECT found.* FROM (
+// heldRows selects the rows that hosts may be running. Durations are in microseconds.
+//
+// The first part finds the leased rows, and the second the new messages that are left to their senders. LIMIT
+// NULL removes no row, but makes the planner read the two indexes in order.
+//
+//	$1  kind
+//	$2  array with the start of each range in which a lease can end, as an offset from the current second
+//	$3  length of such a range
+//	$4  longest time until a lease ends
+//	$5  whether to include the new messages
+//	$6  greatest age of a new message
+//	$7  JSON array of hexadecimal keys, which is empty for all keys
+const heldRows = `SELECT found.* FROM (
 				SELECT date_trunc('second', now()) + n * interval '1 microsecond' AS low FROM unnest((SELECT $2::text::bigint[])) AS n
 			) AS lease, LATERAL (
 				SELECT * FROM {queue} WHERE ` + ofKind + ` AND due BETWEEN low AND low + $3::bigint * interval '1 microsecond' AND attempts > 0
@@ -93,32 +119,61 @@ func newTableStatements(fill func(string) string) tableStatements {
 			UNION ALL (
 				SELECT * FROM {queue} WHERE $5::boolean AND ` + ofKind + ` AND {messages} AND attempts = 0 AND due > now() AND ` + ofHeldKeys + `
 				AND created BETWEEN now() - $6::bigint * interval '1 microsecond' AND now() ORDER BY created LIMIT (SELECT NULL::bigint)
-			)`),
+			)`
 
-		// Like the statement reschedule, this one skips locked rows and does not wait for the disk. The error text is
-		// escaped unless the database uses UTF8, because a character that its encoding lacks would fail the batch.
-		change: fill(`UPDATE {queue} AS q SET due = ` + newDue + `, status_due = ` + newDue + `,
+// changeStatement returns the SQL that applies $1, the JSON array that [queueTable.Change] encodes.
+//
+// Like the statement reschedule, this one skips locked rows and does not wait for the disk. The error text is
+// escaped unless the database uses UTF8, because a character that its encoding lacks would fail the batch.
+func changeStatement() string {
+	const newDue = `coalesce(c.due, ` + markedDue + `)`
+	return `UPDATE {queue} AS q SET due = ` + newDue + `, status_due = ` + newDue + `,
 				attempts = c.attempts, pos = c.pos, status = c.status, crashes = c.crashes,
 				last_error = CASE WHEN c.error IS NULL THEN q.last_error WHEN c.error = '' THEN NULL
 					WHEN getdatabaseencoding() = 'UTF8' THEN convert_from(c.error, 'UTF8') ELSE left(encode(c.error, 'escape'), 1024) END
 			FROM json_to_recordset($1::text::json) AS c (id text, old_due bigint, old_attempts bigint, delay bigint, attempts bigint,
 				with_body boolean, mark bigint, if_scheduled boolean, due timestamptz, pos bigint, status text, crashes smallint, error bytea)
 			WHERE ` + changeApplies() + ` AND (q.pos = -1 OR c.if_scheduled IS NULL)
-			RETURNING ` + rowColumns("NULL::text", "CASE WHEN c.with_body THEN q.body END")),
+			RETURNING ` + rowColumns("NULL::text", "CASE WHEN c.with_body THEN q.body END")
+}
 
-		list:         fill(`SELECT ` + rowColumns("q.last_error", "q.body") + ` FROM (` + oldest + `) AS q WHERE {replan} ORDER BY q.created LIMIT $2`),
-		oldestWindow: withTime(windowError, window+limit),
-		newestWindow: withTime(windowError, window+` DESC`+limit),
-		complete:     fill(`SELECT ` + rowColumns("q.last_error", "q.body") + byID),
-		find:         fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + byID),
+// oldestRows selects the $2 oldest messages of the kind $1, and as many late alarms.
+const oldestRows = `
+		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
+		(SELECT * FROM {queue} WHERE ` + ofKind + ` AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
 
-		// Rows are grouped so that one rule gives the age of all rows in a group. The last term of GROUP BY separates
-		// the rows that are due so late that they count as parked.
-		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
-				` + micros("min(created)") + `, ` + micros("min(due)") + `, count(*), ` + micros("now()") + `
-			FROM (` + oldest + `) AS q
-			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '` + strconv.Itoa(int(store.ParkedBeyond/time.Hour)) + ` hours'`),
+// listingStatements holds the SQL that lists rows, and reads them by ID.
+type listingStatements struct{ list, oldestWindow, newestWindow, complete, find string }
+
+func newListingStatements(fill func(string) string) listingStatements {
+	const window = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND due >= coalesce($2::text::timestamptz, '-infinity')
+		AND due <= now() + $4::bigint * interval '1 microsecond' ORDER BY due`
+	const windowError = `CASE WHEN $5::boolean THEN q.last_error END`
+	const byID = ` FROM {queue} AS q WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`
+	return listingStatements{
+		// $1 kind, $2 limit on rows.
+		list: fill(`SELECT ` + rowColumns("q.last_error", "q.body") + ` FROM (` + oldestRows + `) AS q WHERE {replan} ORDER BY q.created LIMIT $2`),
+
+		// $1 kind, $2 earliest due time or NULL, $3 limit on rows, $4 lookahead in microseconds, $5 whether to return the
+		// last errors.
+		oldestWindow: fill(rowsAndTime(windowError, window+hiddenLimit)),
+		newestWindow: fill(rowsAndTime(windowError, window+` DESC`+hiddenLimit)),
+
+		// $1 JSON array of row IDs.
+		complete: fill(`SELECT ` + rowColumns("q.last_error", "q.body") + byID),
+		find:     fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + byID),
 	}
+}
+
+// measureStatement returns the SQL that counts the rows of oldestRows, and takes the same arguments.
+//
+// Rows are grouped so that one rule gives the age of all rows in a group. The last term of GROUP BY separates
+// the rows that are due so late that they count as parked.
+func measureStatement() string {
+	return `SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
+				` + micros("min(created)") + `, ` + micros("min(due)") + `, count(*), ` + micros("now()") + `
+			FROM (` + oldestRows + `) AS q
+			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '` + strconv.Itoa(int(store.ParkedBeyond/time.Hour)) + ` hours'`
 }
 
 func (t queueTable) Check(ctx context.Context) (lacks string, err error) {

@@ -76,7 +76,7 @@ func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any)
 	// The rows are found without the write lock, and changed in one short transaction for each page. Each search
 	// continues after last.
 	for {
-		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, false, scan)
+		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, smallResults, scan)
 		if err != nil || len(found) == 0 {
 			return changed, err
 		}

@@ -105,9 +105,15 @@ func reschedule(stmt *sql.Stmt, c entity.QueueChange, now int64) (entity.Message
 
 // Kinds implements [entity.LeaseStore].
 func (s *Store) Kinds(ctx context.Context) ([]string, error) {
-	kinds, err := s.query(ctx, s.sql.kinds, nil, false, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
+	kinds, err := s.query(ctx, s.sql.kinds, nil, smallResults, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
 	return kinds, wrap("list kinds", err)
 }
+
+// These are the values for the argument large of [Store.query].
+const (
+	smallResults = false
+	largeResults = true
+)
 
 // query runs a statement that only reads, and returns the result of scan for each of its rows. Large
 // reports that its intermediate results may outgrow the cache.

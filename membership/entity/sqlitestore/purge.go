@@ -34,7 +34,7 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	}
 	cutoff := now() - age.Microseconds()
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.key, &r.old) }
-	rows, err := s.query(ctx, s.sql.findDeleted, []any{[]byte(kind), []byte(cursor), cutoff, purgeRows + 1}, false, scan)
+	rows, err := s.query(ctx, s.sql.findDeleted, []any{[]byte(kind), []byte(cursor), cutoff, purgeRows + 1}, smallResults, scan)
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}

@@ -31,62 +31,116 @@ func (s *Store) bind(ctx context.Context) (err error) {
 // A queueTable implements [store.QueueTable] and [store.Finder]. Only Change takes the write lock.
 type queueTable struct{ *Store }
 
-// tableStatements holds the SQL of a [queueTable].
+// tableStatements holds the SQL of a [queueTable]. Times are in Unix microseconds, and [filler] explains the
+// placeholders in braces.
+//
+// A ready row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc
+// is a range of positions.
 type tableStatements struct {
-	oldestScheduled, newestScheduled, ready, readyPerArc, held string
-	change, list, oldestWindow, newestWindow, complete         string
-	measure, find                                              string
+	searchStatements
+	listingStatements
+	held, change string
 }
 
-// newTableStatements returns the statements. Fill expands placeholders such as {queue}; see [newStatements]. A ready
-// row's pos derives from the position of its key on the hash ring. It is -1 while the row is scheduled. An arc is a
-// range of positions.
+const (
+	// rowColumns lists the columns of [sqlbase.ScanRow], except for the last two: the last error and the body.
+	rowColumns = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`
+
+	// headerColumns selects a row without its last error and its body.
+	headerColumns = rowColumns + `, NULL, NULL`
+)
+
 func newTableStatements(fill func(string) string) tableStatements {
-	const (
-		columns   = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`
-		header    = columns + `, NULL, NULL`
-		scheduled = `SELECT ` + header + ` FROM {queue} INDEXED BY {pos} WHERE kind = {kind} AND pos = -1 AND due BETWEEN ?2 AND ?3 ORDER BY due`
-		window    = `SELECT ` + columns + `, CASE WHEN ?5 THEN last_error END, NULL FROM {queue} INDEXED BY {due}
+	return tableStatements{
+		searchStatements:  newSearchStatements(fill),
+		listingStatements: newListingStatements(fill),
+		held:              fill(heldSQL),
+		change:            fill(changeSQL),
+	}
+}
+
+// heldSQL selects the rows that hosts may be running.
+//
+// The first part finds the leased rows, in the narrow ranges of time at which a lease can end. The unary plus
+// keeps SQLite from reading the whole range up to ?5 instead. The second part finds the new messages that are
+// left to their senders.
+//
+//	?1  kind
+//	?2  JSON array with the start of each range in which a lease can end
+//	?3  length of such a range
+//	?4  current time
+//	?5  latest end of a lease
+//	?6  whether to include the new messages
+//	?7  earliest creation of a new message
+//	?8  JSON array of hexadecimal keys, which is empty for all keys
+const heldSQL = `SELECT ` + headerColumns + ` FROM (SELECT value AS low FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {due}
+			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0 AND ` + ofHeldKeys + `
+			UNION ALL SELECT ` + headerColumns + ` FROM {queue} INDEXED BY {age}
+			WHERE ?6 AND kind = {kind} AND (method = x'') = 0 AND created BETWEEN ?7 AND ?4 AND due > ?4 AND attempts = 0 AND ` + ofHeldKeys
+
+// changeSQL applies one [store.Change], and returns the row if the conditions ?1 to ?4 hold.
+//
+//	?1        row ID
+//	?2        expected due time, or NULL for any
+//	?3        expected attempts
+//	?4        whether the row must be scheduled
+//	?5 to ?9  new due time, attempts, position, status and crashes
+//	?10, ?11  whether to set the last error, and its text
+//	?12       whether to return the body
+const changeSQL = `UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
+				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
+			WHERE id = ?1 AND due = ifnull(?2, due) AND attempts = ?3 AND (pos = -1 OR NOT ?4)
+			RETURNING ` + rowColumns + `, NULL, CASE WHEN ?12 THEN body END`
+
+// searchStatements holds the SQL by which a host finds the rows to run.
+type searchStatements struct{ oldestScheduled, newestScheduled, ready, readyPerArc string }
+
+func newSearchStatements(fill func(string) string) searchStatements {
+	const scheduled = `SELECT ` + headerColumns + ` FROM {queue} INDEXED BY {pos} WHERE kind = {kind} AND pos = -1 AND due BETWEEN ?2 AND ?3 ORDER BY due`
+	return searchStatements{
+		// ?1 kind, ?2 earliest due time, ?3 latest due time, ?4 limit on rows.
+		oldestScheduled: fill(scheduled + ` LIMIT ?4`),
+		newestScheduled: fill(scheduled + ` DESC LIMIT ?4`),
+
+		// ?1 kind, ?2 JSON array of arcs, ?3 earliest due time, ?4 limit on rows.
+		//
+		// CROSS JOIN and INDEXED BY fix the order of the rows. With ORDER BY, SQLite would sort all of them.
+		ready: fill(`SELECT ` + headerColumns + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {pos}
+			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4`),
+
+		// The arguments are the same, but ?4 limits the rows of each arc.
+		readyPerArc: fill(`SELECT ` + headerColumns + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} AS q WHERE q.rowid IN (
+			SELECT rowid FROM {queue} INDEXED BY {pos}
+			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4)`),
+	}
+}
+
+// listingStatements holds the SQL that lists and measures rows, and reads them by ID.
+type listingStatements struct{ list, measure, oldestWindow, newestWindow, complete, find string }
+
+func newListingStatements(fill func(string) string) listingStatements {
+	const window = `SELECT ` + rowColumns + `, CASE WHEN ?5 THEN last_error END, NULL FROM {queue} INDEXED BY {due}
 			WHERE kind = {kind} AND due BETWEEN ?2 AND ?3 ORDER BY due`
-		byID = ` FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`
-	)
+	const byID = ` FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`
+
 	// oldest selects the first ?3 messages, and as many late alarms, at the time ?2.
 	oldest := func(columns string) string {
 		const part = `SELECT * FROM (SELECT %s FROM {queue} INDEXED BY {age}
 			WHERE kind = {kind} AND (method = x'') = %d AND created <= ?2 ORDER BY created LIMIT ?3)`
 		return fmt.Sprintf(part+` UNION ALL `+part, columns, 0, columns, 1)
 	}
-	return tableStatements{
-		oldestScheduled: fill(scheduled + ` LIMIT ?4`),
-		newestScheduled: fill(scheduled + ` DESC LIMIT ?4`),
+	return listingStatements{
+		// ?1 kind, ?2 current time, ?3 limit on rows.
+		list:    fill(oldest(rowColumns+`, last_error, body`) + ` ORDER BY created LIMIT ?3`),
+		measure: fill(oldest(headerColumns)),
 
-		// CROSS JOIN and INDEXED BY fix the order of the rows. With ORDER BY, SQLite would sort all of them.
-		ready: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {pos}
-			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4`),
-
-		readyPerArc: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} AS q WHERE q.rowid IN (
-			SELECT rowid FROM {queue} INDEXED BY {pos}
-			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4)`),
-
-		// The first part finds the leased rows, in the narrow ranges of time at which a lease can end. The unary plus
-		// keeps SQLite from reading the whole range up to ?5 instead. The second part finds the new messages that are
-		// left to their senders.
-		held: fill(`SELECT ` + header + ` FROM (SELECT value AS low FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {due}
-			WHERE kind = {kind} AND due BETWEEN low AND low + ?3 AND +due > ?4 AND +due <= ?5 AND attempts > 0 AND ` + ofHeldKeys + `
-			UNION ALL SELECT ` + header + ` FROM {queue} INDEXED BY {age}
-			WHERE ?6 AND kind = {kind} AND (method = x'') = 0 AND created BETWEEN ?7 AND ?4 AND due > ?4 AND attempts = 0 AND ` + ofHeldKeys),
-
-		change: fill(`UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
-				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
-			WHERE id = ?1 AND due = ifnull(?2, due) AND attempts = ?3 AND (pos = -1 OR NOT ?4)
-			RETURNING ` + columns + `, NULL, CASE WHEN ?12 THEN body END`),
-
-		list:         fill(oldest(columns+`, last_error, body`) + ` ORDER BY created LIMIT ?3`),
-		measure:      fill(oldest(header)),
+		// ?1 kind, ?2 earliest due time, ?3 latest due time, ?4 limit on rows, ?5 whether to return the last errors.
 		oldestWindow: fill(window + ` LIMIT ?4`),
 		newestWindow: fill(window + ` DESC LIMIT ?4`),
-		complete:     fill(`SELECT ` + columns + `, last_error, body` + byID),
-		find:         fill(`SELECT ` + columns + `, last_error, NULL` + byID),
+
+		// ?1 JSON array of row IDs.
+		complete: fill(`SELECT ` + rowColumns + `, last_error, body` + byID),
+		find:     fill(`SELECT ` + rowColumns + `, last_error, NULL` + byID),
 	}
 }
 
@@ -105,7 +159,7 @@ func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]st
 	}
 	now := now()
 	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0)}
-	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, smallResults, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list scheduled rows", err)
 }
 
@@ -116,7 +170,7 @@ func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row,
 	}
 	arcs, _ := json.Marshal(q.Arcs) // integers cannot fail
 	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), q.ArcLimit()}
-	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, smallResults, sqlbase.ScanRow)
 	slices.SortStableFunc(rows, sqlbase.ReadyOrder)
 	return q.Select(rows), time.UnixMicro(now()), wrap("list ready rows", err)
 }
@@ -131,7 +185,7 @@ func (t queueTable) Held(ctx context.Context, q store.HeldQuery) ([]store.Row, t
 		[]byte(q.Kind), string(ends), store.LeaseSpread, now, now + q.Within.Microseconds(),
 		q.Unleased, now - store.SendDelay.Microseconds(), sqlbase.HexList(q.Keys),
 	}
-	rows, err := t.Store.query(ctx, t.sql.held, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.held, args, smallResults, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list held rows", err)
 }
 
@@ -177,7 +231,7 @@ func changeRow(stmt *sql.Stmt, c *store.Change, now int64) (changed []store.Row,
 }
 
 func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
-	rows, err := t.Store.query(ctx, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, largeResults, sqlbase.ScanRow)
 	return rows, wrap("pending", err)
 }
 
@@ -188,19 +242,19 @@ func (t queueTable) Window(ctx context.Context, q store.WindowQuery) ([]store.Ro
 	}
 	now := now()
 	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0), q.Errors}
-	rows, err := t.Store.query(ctx, statement, args, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, statement, args, smallResults, sqlbase.ScanRow)
 	return rows, time.UnixMicro(now), wrap("list rows", err)
 }
 
 func (t queueTable) Complete(ctx context.Context, headers []store.Row) ([]store.Row, error) {
 	list, _ := json.Marshal(sqlbase.IDs(headers)) // strings cannot fail
-	rows, err := t.Store.query(ctx, t.sql.complete, []any{string(list)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.complete, []any{string(list)}, largeResults, sqlbase.ScanRow)
 	return rows, wrap("read rows", err)
 }
 
 func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
 	now := time.UnixMicro(now())
-	rows, err := t.Store.query(ctx, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, false, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), sqlbase.MaxCount}, smallResults, sqlbase.ScanRow)
 	for _, r := range rows {
 		b.Add(store.Decode(r), 1, now)
 	}
@@ -212,6 +266,6 @@ func (t queueTable) Find(ctx context.Context, ids []string) ([]store.Row, error)
 		return nil, wrap("find rows", err)
 	}
 	list, _ := json.Marshal(ids) // strings cannot fail
-	rows, err := t.Store.query(ctx, t.sql.find, []any{string(list)}, true, sqlbase.ScanRow)
+	rows, err := t.Store.query(ctx, t.sql.find, []any{string(list)}, largeResults, sqlbase.ScanRow)
 	return rows, wrap("find rows", err)
 }

@@ -87,6 +87,12 @@ func (db *DB) NewBatcher(send func(s *Session, batch []*Write, stalled bool)) *B
 	return b
 }
 
+// These are the values for the argument noEffect of [DB.Fail].
+const (
+	WithoutEffect    = true
+	MayHaveCommitted = false
+)
+
 // Fail decides whether each write of a batch that has failed with err is repeated or gets an error. The argument
 // noEffect reports that the batch was certainly rolled back.
 func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
@@ -102,20 +108,21 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 		db.Sweep(err)
 	}
 
+	const alone, together = true, false // whether a repetition gets a batch of its own
 	for _, w := range batch {
 		w.Version = 0
 		switch {
 		case !noEffect: // it may have committed, and a repetition would then look like a conflict
 			w.Err = err
 		case unusable && w.Attempts == 0: // a new connection may reach the primary
-			w.Repeat(err, false)
+			w.Repeat(err, together)
 		case unusable:
 			w.Err = NoEffect(err)
 		case db.classes.Transient(err):
-			alone := w.Attempts >= 2 // a smaller transaction is less likely to collide again
-			w.Repeat(err, alone)
+			collidesOften := w.Attempts >= 2 // alone, in a smaller transaction, it is less likely to collide again
+			w.Repeat(err, collidesOften)
 		case len(batch) > 1: // one row must not fail the others
-			w.Repeat(err, true)
+			w.Repeat(err, alone)
 		default:
 			w.Err = NoEffect(err)
 		}

@@ -200,17 +200,17 @@ func (p *Pool) callerLeft(ctx context.Context) {
 func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
 
-	// rejected is set once a ping has failed with an error other than a timeout. The next connection is then returned
-	// without a ping, so that the caller's own statement reports the error if it recurs.
-	rejected := false
+	// Once a ping has failed with an error other than a timeout, the next connection is returned without a ping. The
+	// caller's own statement then reports the error if it recurs.
+	pingRejected := false
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
 
 		// If a long wait for the connection suggests a slow server, a ping measures its speed.
-		if err == nil && !rejected && p.mayBeSlow(time.Since(began)) {
+		if err == nil && !pingRejected && p.mayBeSlow(time.Since(began)) {
 			failure := p.measure(ctx, conn, 2*limit)
 			if failure != nil {
-				rejected = failure != errSilent
+				pingRejected = failure != errSilent
 				err = errSilent // the connection is discarded, and another may work
 			}
 		}
@@ -222,19 +222,26 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 			p.callerLeft(ctx) // starts a sweep if the server may be silent
 			return nil, noConnection(p.WithLastFailure(fmt.Errorf("%s: %w", p.obstacle(), ctx.Err())))
 		case err == errSilent:
-			// Test the other idle connections. But a nested pool that has replied recently may just be busy, and a
-			// sweep would keep it busy.
-			if !p.config.Nested || !p.repliedWithin(limit) {
-				p.Sweep(nil)
-			}
-			// The driver's ping may only be slow. The same limit would then destroy each connection in turn.
-			limit = min(max(2*limit, p.SilenceLimit()), maxSilence)
-		case err != errIdle:
+			limit = p.afterSilence(limit)
+		case err == errIdle: // the next round can take the idle connection
+		default:
 			p.doubted.Store(true) // the next write pings its connection first
 			return nil, noConnection(err)
 		}
 	}
 	return nil, noConnection(p.timedOut())
+}
+
+// afterSilence follows a connection that has not answered within limit, and returns the limit for the next one.
+func (p *Pool) afterSilence(limit time.Duration) time.Duration {
+	// Test the other idle connections. But a nested pool that has replied recently may just be busy, and a
+	// sweep would keep it busy.
+	if !p.config.Nested || !p.repliedWithin(limit) {
+		p.Sweep(nil)
+	}
+
+	// The driver's ping may only be slow. The same limit would then destroy each connection in turn.
+	return min(max(2*limit, p.SilenceLimit()), maxSilence)
 }
 
 // errSilent reports that the driver has not handed over an idle connection in time, or that a ping has timed out.
