@@ -27,10 +27,6 @@ type contention struct {
 // Separated replicas are instances that share the store but cannot reach each other, so each serves every key. A
 // delivery is the run of a message or an alarm. A stored delivery has a lease on its row, which makes the other
 // replicas leave its key alone. The epoch changes whenever another host may have written this host's keys.
-//
-// The first of these cases applies. Among separated replicas, a message without a lease waits for the leases of the
-// others. A delivery in a new epoch loads the state again. Among separated replicas, a call that may write waits for
-// the leases too. Any other run loads the state only if its handler needs a fresher one.
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
 	// A message that was sent in memory mode has no row in the store, and so no lease.
 	fromMemory := a.run.Invocation.Message != "" && a.run.Invocation.Store == ""
@@ -43,28 +39,19 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	}
 
 	epoch, separated := a.pool.config.Tasks.Contention()
-	if separated && fromMemory { // it has no lease, so it must yield to the deliveries that have one
+	switch {
+	case separated && fromMemory: // it has no lease, so it must yield to the deliveries that have one
 		return a.prepareUpdate(ctx, commit.Latest)
-	}
-	if a.run.Delivery && a.contention.epoch != epoch {
+	case a.run.Delivery && a.contention.epoch != epoch: // another host may have replaced the state
 		return a.prepareDelivery(ctx, epoch, separated)
 	}
 
-	// freshness chooses how current the state must be for this handler. prepare loads the state only if the cached one
-	// does not meet that need.
-	need := a.freshness(h)
-	// A delivery's lease keeps the other replicas from writing the key, so the cached state is still current. Any other
-	// call that may write needs a check of the version if the store is shared with separated replicas, because a load
-	// balancer may have sent the key's last update to another one. Checked adds that check to the need.
-	holdsKey := separated && a.run.Delivery
-	isUpdate := !holdsKey && !h.readOnly && !h.background
-	if isUpdate && a.pool.config.Mode.Shared() {
-		need = need.Checked()
-	}
-	if separated && isUpdate {
+	need, contends := a.freshnessAmongReplicas(h, separated)
+	if separated && contends {
 		return a.prepareUpdate(ctx, need)
 	}
 
+	// prepare loads the state only if the cached one does not meet the need.
 	loaded, err = a.prepare(ctx, need)
 
 	// Record the epoch, so that the next delivery need not load the state again. Among separated replicas, that would
@@ -73,6 +60,20 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 		a.contention.epoch = epoch
 	}
 	return loaded, err
+}
+
+// freshnessAmongReplicas returns how current the state must be for the handler of a.run. Contends reports that the run
+// may write the key without a lease that keeps separated replicas from writing it too.
+func (a *Activation) freshnessAmongReplicas(h *Handler, separated bool) (need commit.Freshness, contends bool) {
+	need = a.freshness(h)
+	holdsLease := separated && a.run.Delivery
+	contends = !holdsLease && !h.readOnly && !h.background
+
+	// A load balancer may have sent the key's last update to another replica, so add a check of the version.
+	if contends && a.pool.config.Mode.Shared() {
+		need = need.Checked()
+	}
+	return need, contends
 }
 
 // admitFromMemory decides whether a message that was sent in memory mode may start.

@@ -39,8 +39,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	// withState stops the key's entity, and calls the function with its last state while no handler can run.
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
 		// Delete the messages first. If only the state were deleted before a failure, they could create the key again.
-		// The last argument includes the messages in the store.
-		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
+		const includeStored = true
+		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, includeStored)
 		if err != nil {
 			return err
 		}
@@ -48,22 +48,9 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 			hadData = true
 		}
 
-		record, err := h.States.committed(ctx, key, "")
-		neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name
-		if err != nil || neverWritten {
-			return err
-		}
-		if len(old.State) > 0 {
-			count++
-		}
-
-		// Write a record without a state, and delete the document that Kind.Document has derived from the state.
-		next := h.successor(key, old, nil, alarms)
-		next.Document, err = h.noDocument(ctx, key, record)
-		if err != nil {
-			return err
-		}
-		return c.Erase(ctx, next)
+		states, err := h.eraseRecord(ctx, c, key, old, alarms)
+		count += states
+		return err
 	})
 
 	if err == nil {
@@ -76,6 +63,26 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		err = h.recall(ctx)
 	}
 	return count, err
+}
+
+// eraseRecord replaces old, the last state of a key, by a record that has only the given alarms. It also deletes the
+// document that Kind.Document has derived from the state. States is 1 if the key had a state, and otherwise 0.
+func (h *Host) eraseRecord(ctx context.Context, c commit.Committer, key string, old commit.Snapshot, alarms []store.AlarmTime) (states int, _ error) {
+	record, err := h.States.committed(ctx, key, "")
+	neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name
+	if err != nil || neverWritten {
+		return 0, err
+	}
+	if len(old.State) > 0 {
+		states = 1
+	}
+
+	next := h.successor(key, old, nil, alarms)
+	next.Document, err = h.noDocument(ctx, key, record)
+	if err != nil {
+		return states, err
+	}
+	return states, c.Erase(ctx, next)
 }
 
 // noDocument returns the write that deletes a key's document, even if only another release has a Kind.Document.

@@ -87,18 +87,23 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 		if c.Status == store.StatusBlocked && !row.IsAlarm() {
 			a.recorder.noteBlocked(row.Message, c.Error)
 		}
+		looksMarked := row.Status == store.StatusRunning || row.Status == store.StatusCrashed
 		switch {
 		case c.Status == store.StatusParked && c.Error != "":
 			a.recorder.note(row.Message, c.Error)
-		case named && c.Mark == 0 && (row.Status == store.StatusRunning || row.Status == store.StatusCrashed):
-			// About one Due in 150,000 has the microseconds of such a mark by coincidence. The row would count as
-			// crashed once it is due, so move it by a millisecond.
-			c.OldDue, c.OldAttempts = row.Due, row.Attempts
-			c.Delay += time.Millisecond
-			_, _ = a.leases.Reschedule(ctx, []store.QueueChange{c.QueueChange}) // at worst, it counts as a crash
+		case named && c.Mark == 0 && looksMarked:
+			a.shiftOffMark(ctx, c.QueueChange, row)
 		}
 	}
 	return rows, err
+}
+
+// shiftOffMark repeats c, which has produced row, with a delay that is longer by a millisecond. About one Due in 150,000
+// has the microseconds of a running or crashed row by coincidence. The row would count as crashed once it is due.
+func (a leaseAdapter) shiftOffMark(ctx context.Context, c store.QueueChange, row store.Row) {
+	c.OldDue, c.OldAttempts = row.Due, row.Attempts
+	c.Delay += time.Millisecond
+	_, _ = a.leases.Reschedule(ctx, []store.QueueChange{c}) // at worst, it counts as a crash
 }
 
 // Held filters the rows itself, because the store cannot. It starts at an estimate of the store's

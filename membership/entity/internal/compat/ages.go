@@ -93,15 +93,16 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 	for limit := b.Parked + 8; ; {
 		listed, err := q.Pending(ctx, kind, limit)
 		oldest := rowsOf(listed)
-		if err != nil || b.Parked == 0 && !slices.ContainsFunc(oldest, mayBePunctual) {
+		waitOnPurpose := b.Parked > 0 || slices.ContainsFunc(oldest, mayBePunctual)
+		if err != nil || !waitOnPurpose {
 			return b // the store has measured these ages by its own clock
 		}
 
-		// The first call of oldestListed judges the messages, and the second the alarms. The listing is also complete
-		// for either sort if the backlog has no row of that sort.
 		complete := len(oldest) < limit
-		message, messageKnown := oldestListed(oldest, false, complete || b.Messages == 0)
-		alarm, alarmKnown := oldestListed(oldest, true, complete || b.LateAlarms == 0)
+		allMessagesListed := complete || b.Messages == 0
+		allAlarmsListed := complete || b.LateAlarms == 0
+		message, messageKnown := oldestListed(oldest, isMessage, allMessagesListed)
+		alarm, alarmKnown := oldestListed(oldest, isAlarm, allAlarmsListed)
 		b.OldestMessage = min(b.OldestMessage, message)
 		b.OldestAlarm = min(b.OldestAlarm, alarm)
 		if messageKnown && alarmKnown {
@@ -136,15 +137,18 @@ func listableRows(sample []store.Row) int {
 	return min(maxListedRows, maxListedBytes/largest)
 }
 
-// oldestListed returns the greatest age of the alarms, or messages, of a queue, given its oldest rows. If a
+func isAlarm(r store.Row) bool   { return r.IsAlarm() }
+func isMessage(r store.Row) bool { return !r.IsAlarm() }
+
+// oldestListed returns the greatest age of the wanted rows of a queue, given its oldest rows. If a
 // row beyond an incomplete list may have a greater one, it returns an upper bound and false.
-func oldestListed(oldest []store.Row, alarm, complete bool) (age time.Duration, known bool) {
+func oldestListed(oldest []store.Row, wanted func(store.Row) bool, complete bool) (age time.Duration, known bool) {
 	now := time.Now()
 	var bound time.Duration
 	for _, r := range oldest {
 		bound = max(now.Sub(r.Created), 0)
 		switch {
-		case r.IsAlarm() != alarm:
+		case !wanted(r):
 		case mayBePunctual(r):
 			age = max(age, r.Age(now))
 		default:

@@ -161,7 +161,8 @@ func (s *sweep) endTurn(key string, ids []string) {
 	}
 }
 
-// read reads one page of the pass, which it begins if necessary.
+// read reads one page of the pass, which it begins if necessary. A pass is one paged read of the queue in the order of
+// Due, up to the present. Its floor is the earliest Due that a read normally asks for.
 func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	if s.pass == nil {
 		s.pass = s.newPass()
@@ -182,23 +183,8 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 		}
 	}
 
-	// If the page is full of due rows, the pass continues with the next page.
-	if full && len(upcoming) == 0 {
-		// The floor is the earliest Due that a read normally asks for. The pass began below it only for the resumed
-		// keys, whose rows an earlier pass has left in the store. Once they all have enough rows, it jumps to the
-		// floor.
-		if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
-			p.Query.From = p.floor
-		}
-		// Only a new pass goes back to the rows that keep has left in the store. If rows arrive faster than they run,
-		// this pass never reaches the present, and the keys of the left rows would starve. So end the pass early once
-		// the sweep is full.
-		//
-		// That helps only if p.repeat has asked for a new pass, as it does when such a key has run out of kept rows.
-		// Otherwise the pass keeps its place. The new floor must not lie beyond the rows that this pass has read.
-		if p.repeat && len(s.headers) >= maxHeaders {
-			s.endPass(policy.Earliest(now.Add(-queue.Overlap), p.Query.From))
-		}
+	if moreAreDue := full && len(upcoming) == 0; moreAreDue {
+		s.continuePass(p, now)
 		return nil
 	}
 
@@ -207,6 +193,26 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	s.endPass(now.Add(-queue.Overlap))
 	s.ExpectFirst(upcoming, now, share, full)
 	return nil
+}
+
+// continuePass decides where p, the current pass, goes on after a page that was full of due rows. Now is the store's
+// time.
+func (s *sweep) continuePass(p *pass, now time.Time) {
+	// The pass began below the floor only for the resumed keys, whose rows an earlier pass has left in the store. Once
+	// they all have enough rows, it jumps to the floor.
+	if len(p.resumed) == 0 && p.Query.From.Before(p.floor) {
+		p.Query.From = p.floor
+	}
+
+	// Only a new pass goes back to the rows that keep has left in the store. If rows arrive faster than they run,
+	// this pass never reaches the present, and the keys of the left rows would starve. So end the pass early once
+	// the sweep is full.
+	//
+	// That helps only if p.repeat has asked for a new pass, as it does when such a key has run out of kept rows.
+	// Otherwise the pass keeps its place. The new floor must not lie beyond the rows that this pass has read.
+	if p.repeat && len(s.headers) >= maxHeaders {
+		s.endPass(policy.Earliest(now.Add(-queue.Overlap), p.Query.From))
+	}
 }
 
 // newPass starts at the floor, or earlier if a key needs the rows that keep has left in the store. Those

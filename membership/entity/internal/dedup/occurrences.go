@@ -79,25 +79,27 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 	// passed if an alarm may have run for it, or if it is not after the time of the cause.
 	passed := max(next.Fired, cmp.Or(c.Since, now))
 	for i, alarm := range after {
-		var value uint64
+		var salt uint64
 		switch {
 		case continues(i):
-			value = o.Salt(i, alarm.At)
+			salt = o.Salt(i, alarm.At)
 		case alarm.At != 0 && alarm.At <= passed:
-			value = c.salt()
+			salt = c.salt()
 			// The alarm may next move to a later time that has also passed, and that the key has used before it was
 			// deleted and forgotten. Raising Fired gives that occurrence a salt too.
 			next.Fired = passed
 		}
-		if value != 0 {
-			next.Salts = append(next.Salts, Salt{Index: i, At: alarm.At, Value: value})
+		if salt != 0 {
+			next.Salts = append(next.Salts, Salt{Index: i, At: alarm.At, Value: salt})
 		}
 	}
-	// A canceled or moved alarm that was overdue may have had attempts, which have used its ID. So its time counts as
-	// fired. The exception is an alarm that has only waited behind the alarm that ran. A nonzero NotBefore rules that
-	// out, because it shows that the alarm's handler has run and postponed it.
+
+	// A canceled or moved alarm may have had attempts, which have used its ID. Its time then counts as fired.
 	for i, alarm := range before {
-		attempted := alarm.At <= now && (c.Ran == NoAlarm || alarm.NotBefore != 0)
+		overdue := alarm.At <= now
+		postponed := alarm.NotBefore != 0            // by its own handler, which has therefore run
+		onlyWaited := c.Ran != NoAlarm && !postponed // behind the alarm that ran
+		attempted := overdue && !onlyWaited
 		if attempted && !continues(i) {
 			next.Fired = max(next.Fired, alarm.At)
 		}

@@ -85,12 +85,20 @@ func (s *Sender) widen(to string) {
 	s.addLaneLocked(to)
 }
 
+// An endReason is the reason that a lane may end.
+type endReason int
+
+const (
+	queueDrained endReason = iota // no state is queued for the receiver
+	receiverBusy                  // the receiver has refused states, or has replied slowly
+)
+
 // endLane ends a lane and reports true, unless it is the last one and states may be queued.
-func (s *Sender) endLane(to string, lane int, queueEmpty bool) bool {
+func (s *Sender) endLane(to string, lane int, reason endReason) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lanes[to]
-	if l.count == 1 && (l.woken || !queueEmpty) {
+	if l.count == 1 && (l.woken || reason != queueDrained) {
 		l.woken = false // the lane checks the queue again
 		return false
 	}
@@ -112,7 +120,7 @@ func (s *Sender) runLane(to string, lane int) {
 	for {
 		// Seal moves queued states into the shipment. It reports false if there are none.
 		if !s.table.Seal(to, lane, &shipment) {
-			if s.endLane(to, lane, true) {
+			if s.endLane(to, lane, queueDrained) {
 				return
 			}
 			continue
@@ -136,7 +144,7 @@ func (s *Sender) runLane(to string, lane int) {
 		// are added while states are waiting.
 		switch {
 		case refused || slow:
-			if s.endLane(to, lane, false) {
+			if s.endLane(to, lane, receiverBusy) {
 				return
 			}
 		case more:
@@ -154,13 +162,14 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 	var none Rep
 	var backoff flow.Backoff
 	timeout := 5 * time.Second
-	delivered := false // an attempt may have reached the receiver
+	mayHaveArrived := false
 	for {
 		// A receiver is silent if it is down, but may return with its states. It may have taken an earlier attempt, so
 		// it is asked until it answers or is gone. The epoch's context ends an attempt when the placement changes.
 		epoch, live, silent := s.table.Peer(to)
-		if !live && !(silent && delivered) {
-			return none, delivered
+		worthAsking := live || silent && mayHaveArrived
+		if !worthAsking {
+			return none, mayHaveArrived
 		}
 		ctx, cancel := context.WithTimeout(epoch.Context, timeout)
 		reply, err := genserver.Call[Rep](ctx, s.peers.kernel, s.peers.server(to), event, body)
@@ -169,22 +178,22 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 			return reply, false
 		}
 		if errors.Is(err, transport.ErrNoServer) || errors.Is(err, protocol.ErrReplaced) {
-			return none, delivered
+			return none, mayHaveArrived
 		}
 
 		// Only a batch that may have arrived must be repeated. Any other can be placed again.
 		s.peers.warn(to, err)
 		if !transport.NotDelivered(err) {
-			delivered = true
+			mayHaveArrived = true
 		}
-		if !delivered {
+		if !mayHaveArrived {
 			return none, false
 		}
 		if errors.Is(err, transport.ErrTimeout) { // the link may be slow
 			timeout = min(2*timeout, time.Minute)
 		}
 		if !backoff.Wait(s.life, flow.PollMax, nil) {
-			return none, delivered
+			return none, mayHaveArrived
 		}
 	}
 }

@@ -112,20 +112,31 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 
 	switch {
 	case need == d.StandIn():
-	case need == protocol.NeedNothing: // the stand-in ends
-		if d.Announcer.Withdraw(d.Life, d.kind, d.Instance) == nil {
-			d.Table.Current() // until the entities are stopping, they must turn other work back
-			d.standIn.Store(uint32(need))
-		}
+	case need == protocol.NeedNothing:
+		d.endStandInLocked()
 	case d.StandsIn(): // it continues, for another need
 		d.standIn.Store(uint32(need))
-	case !epoch.Ring.Has(d.cluster.ID()): // it begins, once the placement shows the earlier withdrawal
-		d.standIn.Store(uint32(need))
-		d.returns.Add(1)
-		if d.announceLocked(d.Life) != nil {
-			d.standIn.Store(uint32(protocol.NeedNothing))
-		}
+	case !epoch.Ring.Has(d.cluster.ID()): // the placement must first show the earlier withdrawal
+		d.beginStandInLocked(need)
 	}
+}
+
+// beginStandInLocked announces the host to meet a need. The caller holds d.announcing.
+func (d *Drainer) beginStandInLocked(need protocol.Need) {
+	d.standIn.Store(uint32(need))
+	d.returns.Add(1)
+	if d.announceLocked(d.Life) != nil {
+		d.standIn.Store(uint32(protocol.NeedNothing))
+	}
+}
+
+// endStandInLocked withdraws a host that stands in. The caller holds d.announcing.
+func (d *Drainer) endStandInLocked() {
+	if d.Announcer.Withdraw(d.Life, d.kind, d.Instance) != nil {
+		return
+	}
+	d.Table.Current() // until the entities are stopping, they must turn other work back
+	d.standIn.Store(uint32(protocol.NeedNothing))
 }
 
 // complete ends a drain whose handoff has finished after the given number of returns. It reports false if

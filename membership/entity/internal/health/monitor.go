@@ -233,18 +233,14 @@ func (m *Monitor) checkAvailability() {
 	}
 
 	began := time.Now()
-	var err error
-	if _, wrote := outcomes.TakeSuccesses(); !wrote {
-		// If the probe is slow, the arbiter asks the other hosts meanwhile whether they can write.
-		err = m.arbiter.during(func() error { return m.probe(store.ProbeWrite) })
-	}
+	err := m.probeUnlessWritten()
 	if m.host.Life.Err() != nil {
 		return
 	}
 	if err != nil {
 		outcomes.CountProbeFailure(err)
 	}
-	if _, wrote := outcomes.TakeSuccesses(); wrote {
+	if _, wroteDuringProbe := outcomes.TakeSuccesses(); wroteDuringProbe {
 		err = nil
 	}
 	outcomes.SetDown(err != nil)
@@ -265,6 +261,15 @@ func (m *Monitor) checkAvailability() {
 	// The arbiter decides whether the host withdraws, which leaves its keys to other hosts. The host is outvoted if most
 	// hosts use another store.
 	m.arbiter.review(verdict{failed: err != nil, faulty: m.fault() != nil, outvoted: m.split.standing == outvoted})
+}
+
+// probeUnlessWritten probes the store with a write, unless a write of the host has succeeded since the successes were
+// last taken. If the probe is slow, the arbiter asks the other hosts meanwhile whether they can write.
+func (m *Monitor) probeUnlessWritten() error {
+	if _, wrote := m.store.Client.Outcomes.TakeSuccesses(); wrote {
+		return nil
+	}
+	return m.arbiter.during(func() error { return m.probe(store.ProbeWrite) })
 }
 
 // update applies the result of a probe that started at began, and logs the start and the end of an outage.

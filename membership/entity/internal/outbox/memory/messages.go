@@ -230,8 +230,8 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	// The message ends if it was dropped, if the host has closed, or if it is given up. Progress.Lost reports that it
 	// may have taken effect, and must not be repeated.
 	ended := d.Dropped || x.Life.Err() != nil
-	blocking := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
-	lost := blocking || d.Progress.Lost()
+	blocksOutbox := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
+	lost := blocksOutbox || d.Progress.Lost()
 	wasParked := d.Parked
 	if ended || lost {
 		d.Progress.Close()
@@ -242,16 +242,17 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 
 	// Copy the message for the log, because the next attempt may change it once the lock is released.
 	attempt := d.Message
-	parked, row := d.Parked && !wasParked, d.Message // parked: it has only now been left for an operator
-	row.Attempts = d.Backoff.Failures
+	newlyParked := d.Parked && !wasParked
+	parkedRow := d.Message
+	parkedRow.Attempts = d.Backoff.Failures
 	x.mu.Unlock()
 
 	switch {
 	case ended:
 	case lost:
 		x.Log.Warn("entity message may be lost", "to", d.Kind, "key", d.Key, "method", d.Method, "err", err)
-	case parked:
-		x.LogParked(&row, "")
+	case newlyParked:
+		x.LogParked(&parkedRow, "")
 	default:
 		x.LogFailure(&attempt, err)
 	}

@@ -74,37 +74,46 @@ func (r Room) free(l Load) (keys, reserve int) {
 		return 0, 0
 	}
 
-	// Enforced means that MaxDeliveries limits the running handlers. The reserve is then the number of rows that the
-	// slots will finish within the horizon. Places is the number of keys that may run or wait for a slot.
 	keys = r.MaxDeliveries - l.Keys
-	if r.Enforced {
-		if l.Run > 0 {
-			slots := max(r.MaxDeliveries-l.Overdue, 0)
-			reserve = int(min(float64(slots)*float64(r.Horizon())/float64(l.Run), maxReserve))
-		}
-		places := min(r.MaxDeliveries, r.Capacity) + reserve
-		// A key that commits, or waits for a call to end, needs no slot. The second term keeps the host from collecting
-		// any number of such keys.
-		keys = min(places-l.Running-l.Waiting, 2*places+maxStalled-l.Keys)
+	if r.Enforced { // MaxDeliveries limits the running handlers
+		keys, reserve = r.freeBySlots(l)
 	}
-
-	// With MaxRate, paced is the number of rows that may start within twice the horizon. The host holds that many
-	// waiting keys, plus the next to run, and the reserve cannot be greater than paced.
-	if r.Interval > 0 {
-		paced := int(min(2*r.Horizon()/r.Interval, maxReserve))
-		keys = min(keys, 1+paced-l.Waiting)
-		reserve = min(cmp.Or(reserve, paced), paced)
-
-		// If no key waits, and fewer slots are free than the reserve, the slots limit the host instead of the rate.
-		// Report no reserve then, or Refill would leave a slot idle until half of the reserve was free.
-		if r.MaxDeliveries-l.Running < reserve && l.Waiting == 0 {
-			reserve = 0
-		}
+	if r.Interval > 0 { // the kind has a MaxRate
+		keys, reserve = r.limitByRate(l, keys, reserve)
 	}
 
 	// Each key needs memory for at least one row.
 	if rows := r.Capacity - l.Rows; rows < keys {
 		return rows, 0
+	}
+	return keys, reserve
+}
+
+// freeBySlots returns the results of free as far as the slots decide them. The reserve is the number of rows that the
+// slots will finish within the horizon.
+func (r Room) freeBySlots(l Load) (keys, reserve int) {
+	if l.Run > 0 {
+		slots := max(r.MaxDeliveries-l.Overdue, 0)
+		reserve = int(min(float64(slots)*float64(r.Horizon())/float64(l.Run), maxReserve))
+	}
+	places := min(r.MaxDeliveries, r.Capacity) + reserve // for the keys that run, or wait for a slot
+
+	// A key that commits, or waits for a call to end, needs no slot. The host must not collect any number of such keys.
+	maxKeys := 2*places + maxStalled
+	return min(places-l.Running-l.Waiting, maxKeys-l.Keys), reserve
+}
+
+// limitByRate adjusts the results of free to MaxRate.
+func (r Room) limitByRate(l Load, keys, reserve int) (limitedKeys, limitedReserve int) {
+	// The host holds a waiting key for each row that may start within twice the horizon, plus the next to run.
+	paced := int(min(2*r.Horizon()/r.Interval, maxReserve))
+	keys = min(keys, 1+paced-l.Waiting)
+	reserve = min(cmp.Or(reserve, paced), paced)
+
+	// If no key waits, and fewer slots are free than the reserve, the slots limit the host instead of the rate. Report no
+	// reserve then, or Refill would leave a slot idle until half of the reserve was free.
+	if r.MaxDeliveries-l.Running < reserve && l.Waiting == 0 {
+		return keys, 0
 	}
 	return keys, reserve
 }

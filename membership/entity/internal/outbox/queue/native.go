@@ -257,7 +257,7 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	r.scheduled.Observe(q.From, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 
 	// Raise the floor to Overlap before now. That margin covers the rows whose transactions have yet to commit. A read
-	// from the newest end has not seen the oldest rows, so it must not raise the floor. The call of r.sort below lowers
+	// from the newest end has not seen the oldest rows, so it must not raise the floor. Below, offerOrPromote lowers
 	// the floor again to each due row.
 	if !q.Newest {
 		r.scheduled.Earliest = now.Add(-Overlap)
@@ -265,11 +265,12 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 
 	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit
-	changes, own := r.sort(due, now, full || r.burst, d) // own: a due row belongs to this host
+	crowded := full || r.burst
+	changes, anyOwn := r.offerOrPromote(due, now, crowded, d)
 
 	// Plan the next read. It comes sooner if this one has found work, and at the latest when the host's next row is
 	// due.
-	r.scheduled.Rest(began, own || full)
+	r.scheduled.Rest(began, anyOwn || full)
 	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
 
 	var promoted []store.Row
@@ -281,20 +282,25 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 		r.lap.occupied = true     // the floor must stay below these rows
 		r.ready.pause = workPause // read the ready rows at short intervals for a while
 	}
-	if r.burst && !full { // the page has not looked ahead
-		r.scheduled.Hurry()
-	}
-	// The burst continues while pages are full. But if fewer than half of the changes have applied, another host is
-	// promoting the same rows, and this host leaves the burst to it.
-	r.burst = full && 2*len(promoted) >= len(changes)
-	r.newest = r.burst && !r.newest
-	if r.burst {
-		r.scheduled.Hurry()
-	}
+	outpaced := 2*len(promoted) < len(changes) // another host is promoting the same rows
+	r.updateBurst(full, outpaced)
 	return err
 }
 
-// sort offers the due rows that may run at once, and returns the changes that promote the others. It
+// updateBurst follows the read of a page of scheduled rows. A burst lasts while the pages are full of due rows. But if
+// another host has outpaced this one in promoting them, this host leaves the burst to it.
+func (r *round) updateBurst(full, outpaced bool) {
+	if r.burst && !full { // the page has not looked ahead
+		r.scheduled.Hurry()
+	}
+	r.burst = full && !outpaced
+	r.newest = r.burst && !r.newest // a burst alternates between the two ends
+	if r.burst {
+		r.scheduled.Hurry()
+	}
+}
+
+// offerOrPromote offers the due rows that may run at once, and returns the changes that promote the others. It
 // reports whether any row belongs to this host.
 //
 // Offering a scheduled row directly saves a write. But while ready rows wait for room, a steady stream of
@@ -302,7 +308,7 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 //
 // The row of another host is promoted once it is ownerTime late, or during a burst, which crowded reports.
 // All hosts read the same scheduled rows, so those of a stalled host would otherwise fill every page.
-func (r *round) sort(due []store.Row, now time.Time, crowded bool, d Demand) (changes []store.Change, anyOwn bool) {
+func (r *round) offerOrPromote(due []store.Row, now time.Time, crowded bool, d Demand) (changes []store.Change, anyOwn bool) {
 	for _, row := range due {
 		r.scheduled.lower(row.Due)
 		r.ready.lower(row.Due)

@@ -148,12 +148,7 @@ func (p *Poller) poll(leases store.Leases) {
 	// consumed long ago.
 	began, from := time.Now(), p.floor.From()
 
-	// The statement serves all watched kinds, so it gets the longest of their timeouts.
-	var timeout time.Duration
-	for _, w := range watches {
-		timeout = max(timeout, w.config.Timeout)
-	}
-	ctx, cancel := context.WithTimeout(p.life, timeout)
+	ctx, cancel := context.WithTimeout(p.life, longestTimeout(watches)) // the statement serves all watched kinds
 	defer cancel()
 	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: from, Within: policy.Lookahead, Limit: 1})
 	if err != nil || time.Since(began) > pollPatience {
@@ -183,8 +178,19 @@ func (p *Poller) poll(leases store.Leases) {
 		p.update(w, ended.Add(pollPatience))
 	}
 
-	// The poll has shown that the store answers, and has read its clock. Tell the members, so that they can omit their
-	// own probes.
+	p.tellMembers(now, began, ended)
+}
+
+func longestTimeout(watches map[string]*watch) (timeout time.Duration) {
+	for _, w := range watches {
+		timeout = max(timeout, w.config.Timeout)
+	}
+	return timeout
+}
+
+// tellMembers reports a poll that ran from began to ended, and read the store's time now. The poll has shown that the
+// store answers, so the members can omit their own probes.
+func (p *Poller) tellMembers(now, began, ended time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.members {

@@ -129,7 +129,8 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 		next := s.poller.nextRead(s.watch)
 		polled = !next.After(began)
 		next = policy.Earliest(next, s.upcoming)
-		if d.Hints == (Hints{}) && next.After(began) {
+		hinted := d.Hints != (Hints{})
+		if !hinted && next.After(began) {
 			return Progress{Next: next}, nil
 		}
 		q.unwatch()
@@ -144,13 +145,18 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	}
 	s.upcoming = p.Upcoming
 
-	// The queue has become idle, so hand it to the shared poller. The watch allows the poller some time beyond p.Next.
-	// If no poll reports by then, the kind reads the queue itself.
 	if p.Idle && p.Next.After(time.Now()) {
-		s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: p.Next.Add(pollPatience - policy.PollInterval)}
-		s.poller.watch(s.watch)
+		q.handToPoller(life, p.Next)
 	}
 	return p, nil
+}
+
+// handToPoller makes the shared poller watch an idle queue, whose own next read was planned for the time next. The watch
+// allows the poller some time beyond that. If no poll reports by then, the kind reads the queue itself.
+func (q *Queue) handToPoller(life context.Context, next time.Time) {
+	s := &q.search
+	s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: next.Add(pollPatience - policy.PollInterval)}
+	s.poller.watch(s.watch)
 }
 
 // offerReturned offers the returned rows, and reports whether they need the host's room.

@@ -232,17 +232,7 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		return
 	}
 
-	// Record the error for the operator's listings. A blocked row is one whose delivery has failed outside its handler,
-	// as when its entity cannot start. BlockedReturn tells when to expect such a row again.
-	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
-
-	// This verdict only chooses the log message. The row's next state is decided below, by endingLocked.
-	verdict := policy.Judge(policy.Attempt{Err: err, Failures: failures, MaxAttempts: s.config.MaxAttempts, Exact: true})
-	if verdict.Status == store.StatusParked && s.config.Queue.HasLeases() {
-		s.config.Reporter.ReportFailure(&m, err) // flushReturns logs the parking
-	} else {
-		s.config.Reporter.LogFailure(&m, err)
-	}
+	s.reportAttempt(&m, failures, err)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -261,13 +251,33 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		s.returnLocked(s.endingLocked(t, early, err))
 	}
 	if errors.Is(err, protocol.ErrConflict) {
-		// After a move, the entity does not recognize the messages that it has consumed, and each of them would fail a
-		// commit. So release the key's tasks that have no lease, because only a lease proves that a row still exists.
-		for _, next := range l.queue {
-			if next.lane != nil && !next.leased() {
-				s.releaseLocked(next)
-			}
-		}
+		s.releaseUnleasedLocked(l)
 	}
 	s.fillLocked(l) // starts the key's next deliveries
+}
+
+// reportAttempt records and logs the result of an attempt of m, which follows the given failures.
+func (s *Scheduler) reportAttempt(m *store.Message, failures int, err error) {
+	// Record the error for the operator's listings. A blocked row is one whose delivery has failed outside its handler,
+	// as when its entity cannot start. BlockedReturn tells when to expect such a row again.
+	s.config.Reporter.Note(m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
+
+	// This verdict only chooses the log message. The row's next state is decided by endingLocked.
+	verdict := policy.Judge(policy.Attempt{Err: err, Failures: failures, MaxAttempts: s.config.MaxAttempts, Exact: true})
+	if verdict.Status == store.StatusParked && s.config.Queue.HasLeases() {
+		s.config.Reporter.ReportFailure(m, err) // flushReturns logs the parking
+	} else {
+		s.config.Reporter.LogFailure(m, err)
+	}
+}
+
+// releaseUnleasedLocked releases the queued tasks of a lane that have no lease, after a conflict. After a move, the
+// entity does not recognize the messages that it has consumed, and each of them would fail a commit. Only a lease proves
+// that a row still exists.
+func (s *Scheduler) releaseUnleasedLocked(l *lane) {
+	for _, next := range l.queue {
+		if next.lane != nil && !next.leased() {
+			s.releaseLocked(next)
+		}
+	}
 }

@@ -59,12 +59,37 @@ func (s *Scheduler) formLineupLocked(b *batch) bool {
 func (s *Scheduler) takeLineupLocked(b *batch) bool {
 	all, l := &s.suspects, &s.suspects.lineup
 
-	// Forget the rows that have left the lineup. A row that has started is no longer in all.waiting, so the lookup
-	// yields the zero row, whose count of crashes differs. Once the current group is empty, half of the rest forms the
-	// next.
-	gone := func(id string) bool {
+	s.advanceLineupLocked()
+	if len(l.group) == 0 {
+		return false
+	}
+
+	// The first row of a group must wait until no other suspect runs. The others then start with it.
+	for _, id := range l.group {
 		row := all.waiting[id]
-		return row.Crashes != lineupCrashes || !s.share.Has(row.Key)
+		maxRunning := 1 // suspects, including this one
+		switch {
+		case l.started:
+			maxRunning = math.MaxInt
+		case len(l.group) == 1: // it runs alone, so restore its count: another crash proves it guilty
+			row.Crashes++
+		}
+		verdict := s.startSuspectLocked(b, row, maxRunning)
+		if verdict == queue.HostFull {
+			break
+		}
+		l.started = l.started || verdict == queue.Taken
+	}
+	return true
+}
+
+// advanceLineupLocked forgets the rows that have left the lineup. Once the current group is empty, half of the rest
+// forms the next.
+func (s *Scheduler) advanceLineupLocked() {
+	all, l := &s.suspects, &s.suspects.lineup
+	gone := func(id string) bool {
+		row, waits := all.waiting[id] // a row that has started no longer waits
+		return !waits || row.Crashes != lineupCrashes || !s.share.Has(row.Key)
 	}
 	l.group = slices.DeleteFunc(l.group, gone)
 	if len(l.group) == 0 {
@@ -72,25 +97,4 @@ func (s *Scheduler) takeLineupLocked(b *batch) bool {
 		half := (len(rest) + 1) / 2
 		*l = lineup{group: slices.Clone(rest[:half]), rest: rest[half:]}
 	}
-	if len(l.group) == 0 {
-		return false
-	}
-
-	// The first row of a group must wait until no other suspect runs. The others then start with it. The variable limit
-	// is the number of suspects that may run at once, including this one.
-	for _, id := range l.group {
-		row, limit := all.waiting[id], 1
-		switch {
-		case l.started:
-			limit = math.MaxInt
-		case len(l.group) == 1: // it runs alone, so restore its count: another crash proves it guilty
-			row.Crashes++
-		}
-		verdict := s.startSuspectLocked(b, row, limit)
-		if verdict == queue.HostFull {
-			break
-		}
-		l.started = l.started || verdict == queue.Taken
-	}
-	return true
 }

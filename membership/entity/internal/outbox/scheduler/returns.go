@@ -8,6 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -155,8 +156,7 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 	defer s.mu.Unlock()
 	s.surplus = append(turns, s.surplus...) // the next read passes these rows to the queue
 
-	// A change that stays in s.returns is sent again. Each of the last three cases prompts a read of the queue, so that
-	// the row need not wait for the next poll.
+	// A change that stays in s.returns is sent again.
 	for id, e := range batch {
 		e.sending = false
 		switch {
@@ -166,21 +166,30 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 			e.skipped = true // the row may only have been locked
 			continue
 		case !applied[id], e.verdict.Status == store.StatusParked: // no host takes the row next
-		case !e.again.IsZero(): // it is due later
-			s.expectLocked(e.again)
-		case s.owns(p, e.Key): // it is due now, at this host
-			s.hints.Enqueued = true
-
-			// The row has its old Due again, which may be earlier than the reads of the queue now reach.
-			if due := e.origin.Due; !due.IsZero() {
-				s.hints.Restored = policy.Earliest(due, s.hints.Restored)
-			}
-		default: // it is due now, at another host
-			s.courier.wake(p, e.Key)
+		default:
+			s.promptReadLocked(p, e)
 		}
 		if s.returns[id] == e {
 			delete(s.returns, id)
 		}
+	}
+}
+
+// promptReadLocked prompts a read of the queue at the host that takes a returned row next, so that the row need not
+// wait for the next poll.
+func (s *Scheduler) promptReadLocked(p *route.Placement, e *ending) {
+	switch {
+	case !e.again.IsZero(): // it is due later
+		s.expectLocked(e.again)
+	case s.owns(p, e.Key): // it is due now, at this host
+		s.hints.Enqueued = true
+
+		// The row has its old Due again, which may be earlier than the reads of the queue now reach.
+		if due := e.origin.Due; !due.IsZero() {
+			s.hints.Restored = policy.Earliest(due, s.hints.Restored)
+		}
+	default: // it is due now, at another host
+		s.courier.wake(p, e.Key)
 	}
 }
 

@@ -18,19 +18,12 @@ import (
 // So once a row has waited for leasedWait, the host returns the rows that it took last. The queue offers them again
 // before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
-	// line has the first task of each key that waits for a turn under MaxDeliveries or MaxRate at this host, and has a
-	// lease. It omits the suspects of crashes, which start by their own rules.
-	var line []*task
-	var longest time.Duration
-	for _, t := range heads {
-		if t.stage == awaitingTurn && t.local && t.leased() && !t.suspect {
-			line = append(line, t)
-			longest = max(longest, now.Sub(t.added))
-		}
-	}
-	// Count is the number of keys to give up. FreeKeys is negative by the number of keys beyond the host's room. The
-	// first key in line stays, because a key that is often busy with calls gets a slot only by waiting for it.
-	count := min(-s.room().FreeKeys(s.load), len(line)-1)
+	line, longest := waitingLine(heads, now)
+
+	// Give up the keys beyond the host's room. The first key in line stays, because a key that is often busy with calls
+	// gets a slot only by waiting for it.
+	beyondRoom := -s.room().FreeKeys(s.load)
+	count := min(beyondRoom, len(line)-1)
 
 	// Separated instances share the store but cannot reach each other. Among them, each leased row blocks the calls to
 	// its key at the other instances, so give up all keys.
@@ -57,6 +50,18 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 			s.returnLocked(&ending{task: t, keepsTurn: keepsTurn})
 		}
 	}
+}
+
+// waitingLine returns the heads that have a lease, and wait for a turn under MaxDeliveries or MaxRate at this host. It
+// omits the suspects of crashes, which start by their own rules. Longest is the greatest time since one was added.
+func waitingLine(heads map[*lane]*task, now time.Time) (line []*task, longest time.Duration) {
+	for _, t := range heads {
+		if t.stage == awaitingTurn && t.local && t.leased() && !t.suspect {
+			line = append(line, t)
+			longest = max(longest, now.Sub(t.added))
+		}
+	}
+	return line, longest
 }
 
 // keptTurns returns the new headers of the returned rows that the queue must offer first, in the order in

@@ -75,10 +75,38 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	s.unconfirmed.prune(now)
 	s.conflicts.prune(s.byID, now)
 
-	// A slot is the right to run one handler under MaxDeliveries. A key whose head is slow to reach its handler is
-	// stalled, which frees its slot for another key. A key whose handler runs for too long is overdue. It keeps its
-	// slot, but the host leases no rows in advance for that slot.
 	heads := s.headsLocked()
+	s.markSlowLanesLocked(heads, now)
+
+	// Give back the rows that have waited too long, behind their own key or for a slot. A store without leases cannot
+	// take a row back.
+	if s.config.Queue.HasLeases() {
+		s.trimLocked(heads, now)
+		s.releaseSurplusLocked(heads, now)
+	}
+
+	s.forgetUnusedLanesLocked()
+
+	// A lease is renewed after half of its term. A new message that its sender has passed on directly has no lease, and
+	// gets one if it has not finished soon.
+	for _, t := range s.tasks {
+		due := t.lease.expires.Sub(now) <= term/2
+		if t.lease.expires.IsZero() { // it has no lease
+			due = (t.started() || heads[t.lane] == t) && now.Sub(t.added) >= unleasedTime
+		}
+		if due {
+			renewals = append(renewals, renewal{t, t.lease})
+		}
+	}
+	return renewals
+}
+
+// markSlowLanesLocked marks the lanes that are stalled or overdue, given the head of each lane.
+//
+// A slot is the right to run one handler under MaxDeliveries. A key whose head is slow to reach its handler is
+// stalled, which frees its slot for another key. A key whose handler runs for too long is overdue. It keeps its
+// slot, but the host leases no rows in advance for that slot.
+func (s *Scheduler) markSlowLanesLocked(heads map[*lane]*task, now time.Time) {
 	room := s.room()
 	for l, head := range heads {
 		if head.stage <= sent && !l.stalled && now.Sub(head.since) >= tendInterval { // in its lane, or in the mailbox
@@ -88,15 +116,10 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 			s.updateLocked(l, func() { l.overdue = true })
 		}
 	}
+}
 
-	// Give back the rows that have waited too long, behind their own key or for a slot. A store without leases cannot
-	// take a row back.
-	if s.config.Queue.HasLeases() {
-		s.trimLocked(heads, now)
-		s.releaseSurplusLocked(heads, now)
-	}
-
-	// Forget the lanes that have had no row since the last inspection.
+// forgetUnusedLanesLocked deletes the lanes that have had no row since the last inspection.
+func (s *Scheduler) forgetUnusedLanesLocked() {
 	maps.DeleteFunc(s.lanes, func(key string, l *lane) bool {
 		unused := l.rows() == 0 && !l.used
 		l.used = false
@@ -105,19 +128,6 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 		}
 		return unused
 	})
-
-	// A lease is renewed after half of its term. A new message that its sender has passed on directly has no lease, and
-	// gets one if it has not finished soon.
-	for _, t := range s.tasks {
-		due := t.lease.expires.Sub(now) <= term/2
-		if t.lease.expires.IsZero() {
-			due = (t.started() || heads[t.lane] == t) && now.Sub(t.added) >= unleasedTime
-		}
-		if due {
-			renewals = append(renewals, renewal{t, t.lease})
-		}
-	}
-	return renewals
 }
 
 // headsLocked returns the task of each lane whose handler runs, or is the next to run.
