@@ -161,7 +161,15 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return flushErr
 	}
 
-	// A key that has sent a message and deleted its state is missing from the scan, so take it from the journal.
+	if err := c.emitDeletedSenders(kind, seen, emit); err != nil {
+		return err
+	}
+	return scanErr
+}
+
+// emitDeletedSenders emits the keys of a kind that have sent a message and then deleted their state. The scan has not
+// seen them, so their earlier states come from the journal.
+func (c *cut) emitDeletedSenders(kind string, seen map[string]bool, emit func(admin.ExportedRow) error) error {
 	for key, before := range c.journal.before {
 		if key.kind == kind && !seen[key.key] {
 			if err := emit(before.Row); err != nil {
@@ -169,7 +177,7 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 			}
 		}
 	}
-	return scanErr
+	return nil
 }
 
 // visit calls f for the rows of all pages of a part, as they were before any send in the journal.

@@ -27,14 +27,16 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 			return err
 		}
 
-		// A hop ends once none of its messages is pending. The messages that they have sent form the next hop.
+		// A hop ends once none of its messages is pending, which only a complete listing shows. The messages that they
+		// have sent form the next hop.
 		if isComplete {
 			maps.DeleteFunc(awaited, func(id string, _ bool) bool { return !pending[id] })
 		}
-		if isComplete && len(awaited) == 0 {
-			if len(pending) == 0 || hops == maxExportHops {
-				return nil
-			}
+		hopEnded := isComplete && len(awaited) == 0
+		switch {
+		case hopEnded && (len(pending) == 0 || hops == maxExportHops):
+			return nil
+		case hopEnded:
 			awaited = pending
 			hops++
 		}
