@@ -113,7 +113,8 @@ func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
 		return
 	}
 
-	// A period fails if it has lost a large enough share of its calls, unless they mostly came one at a time.
+	// A period fails if it has lost a large enough share of its calls, unless it is long and they mostly came
+	// one at a time.
 	fails := inPeriod.fails(standing) && !l.isSparse(now)
 	l.endPeriod(now, fails)
 
