@@ -279,9 +279,11 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 		return err
 	}
 
-	// That check holds only for the phases in v. If another rotation has changed them meanwhile, this one fails.
+	// That check holds only for the phases in v. If another rotation has changed them meanwhile, this one fails. A node
+	// that has become standalone has lost the phases too, but Rotate gives the better error for that case.
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket {
-		if n.Entries().Len() > 0 && v.keys != entryOf(n, placement.Keys) {
+		phasesChanged := v.keys != entryOf(n, placement.Keys) // the ring's entry with that ID holds the phases
+		if phasesChanged && !n.Alone() {
 			return n.Refuse(ErrChanged, out)
 		}
 		return n.Rotate(now, name, phase, out)

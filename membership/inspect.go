@@ -53,10 +53,14 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	var links []Link
 	unreachable := c.Unreachable()
 	for _, p := range c.kernel.Peers() {
-		if p.Connected && p.Role != transport.RoleNode || message.IsClient(p.ID) {
-			continue // a client, or an operator's tool
+		operatorTool := p.Connected && p.Role != transport.RoleNode // the role belongs to the connection
+		if operatorTool || message.IsClient(p.ID) {
+			continue
 		}
-		if !p.Connected && !p.Kept && p.Queued == 0 && p.Attempts == 0 {
+
+		// The kernel dials a peer that it keeps connected, or for which casts are queued. Attempts counts failed dials.
+		dialedOrFailed := p.Kept || p.Queued > 0 || p.Attempts > 0
+		if !p.Connected && !dialedOrFailed {
 			continue // a link that was closed for being idle
 		}
 		l := Link{

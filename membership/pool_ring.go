@@ -88,7 +88,10 @@ func (p *Pool) RingChanges(ctx context.Context) iter.Seq2[*hashring.Snapshot, *h
 				after = emptyLike(before)
 			}
 			changed := before != after && !before.Equal(after)
-			if changed && !yield(before, after) || closed {
+			if changed && !yield(before, after) {
+				return
+			}
+			if closed {
 				return
 			}
 

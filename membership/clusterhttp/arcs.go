@@ -42,7 +42,7 @@ func NewArcs(ring *hashring.Snapshot) Arcs {
 	// next is the first position that no arc covers yet, and first is the owner of the first point.
 	first, next := uint64(0), uint64(0)
 	for point := range ring.All() {
-		if next == 0 {
+		if next == 0 { // the first point; every later turn has next > 0
 			first = index[point.Node]
 		}
 

@@ -12,7 +12,8 @@ func (h *Handler) route(r *http.Request) string {
 	rest := strings.TrimPrefix(r.URL.Path, "/")
 
 	// If the path differs from the one that the client sent, a wrapper such as http.StripPrefix has already removed the
-	// mount point. It must not be removed again.
+	// mount point. It must not be removed again. If the remaining path is no route, the wrapper may have removed only the
+	// outer part of a nested mount point, and the steps below remove the inner part.
 	if _, known := h.routes[rest]; known && requestedPath(r) != r.URL.EscapedPath() {
 		return rest
 	}
@@ -29,8 +30,10 @@ func (h *Handler) route(r *http.Request) string {
 	// as "/cluster/", is the mount point. A pattern for one path, such as "/cluster/readyz", may end with the route.
 	_, pattern, ok := strings.Cut(r.Pattern, "/") // drops the method and the host
 	if !ok {
-		return rest
+		return rest // no router has set a pattern, so the handler is at the root
 	}
+
+	// "{$}" and "{name...}" are the syntax of http.ServeMux. Other routers write "*" for the rest of the path.
 	dir, last := path.Split(pattern)
 	endsInSlashOrWildcard := last == "" || last == "{$}" || last == "*" || strings.HasSuffix(last, "...}")
 	if !endsInSlashOrWildcard {
