@@ -44,6 +44,9 @@ func slotsOf(s state) map[string]any {
 	own := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return s.Internal })
 	internal := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return !s.Internal })
 
+	// An instance of a database may run without a ring. The style sheet then hides the parts that describe a ring.
+	ringless := s.Registered && s.Alone
+
 	return map[string]any{
 		"node":     safeLine(s.Node),
 		"ring":     cmp.Or(safeLine(s.Ring), "(none)"),
@@ -51,7 +54,7 @@ func slotsOf(s state) map[string]any {
 		"replicas": replicas,
 		"weight":   s.DefaultWeight,
 		"sentence": s.Sentence,
-		"ringless": markupIf(s.Registered && s.Alone, " data-ringless"),
+		"ringless": markupIf(ringless, " data-ringless"),
 		"trouble":  markupIf(s.Trouble, ` class="trouble"`),
 
 		"problems":        lines(distinctTexts(s.Problems), problemItem),

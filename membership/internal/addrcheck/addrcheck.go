@@ -67,10 +67,13 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 	failures := make(map[advertised]int)
 	for _, p := range c.kernel.Peers() {
 		addr, alive := addrOf(p.ID)
-		if !alive || !p.Connected || p.Role != transport.RoleNode || addr == c.own {
+		if !alive || !p.Connected || p.Role != transport.RoleNode {
 			continue
 		}
-		if p.Via != "" { // already reported as relayed
+		if addr == c.own { // FindShared reports this fault
+			continue
+		}
+		if p.Via != "" { // the link is relayed, and the event log has already reported that
 			continue
 		}
 
@@ -82,7 +85,7 @@ func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (strin
 		}
 
 		err := c.dial(ctx, p.ID, addr)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil { // an interrupted dial says nothing about the address
 			return
 		}
 		if err == nil {

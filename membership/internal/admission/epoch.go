@@ -69,13 +69,16 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		return rule("overtaken", Ignore)
 	case f.merelyMerged(in):
 		// In this case and the following ones, the tables may hold operations whose tombstones have been deleted.
-		// This node has not missed those collections itself, but its ring has merged with nodes that have.
+		// This node has not missed those collections itself, but its ring has merged with nodes that have. It keeps
+		// the operations that the collections cannot have outdated, and stays a member.
 		return rule("merged-with-outdated", Salvage)
 	case in.Peer.Present(f.Policy) && !f.readmits(in.Peer):
-		// The node is still a member, but its tables may be outdated.
+		// The node has stayed a member, but its tables may be outdated. It drops them, except for the entries that are
+		// certainly current, and joins again.
 		return rule("lagging", Reload)
 	case in.Peer.Present(f.Policy) || in.Explicit:
-		// The node was out meanwhile, so none of its changes counts.
+		// The sender's ring has admitted the node again, or this explicit meeting is about to admit it. In both cases
+		// the node was out meanwhile, so it keeps none of its changes.
 		return rule("readmitted", Discard)
 	}
 

@@ -105,6 +105,7 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
+		// A fork needs two members of one ring. A sender without an entry for itself is standalone.
 		return rule("no-common-ring", Accept)
 	case f.incomplete(in):
 		// The missing entry may record an adoption. Without that record, the sender's later epoch looks like
@@ -128,13 +129,16 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 
 	switch {
 	case next && f.defendsPeers(in.From, in.Epoch.Tombs), (next || same) && f.defendsPeers(in.From, in.Entries):
-		// The sender's side has evicted a member that this node sees alive.
+		// The sender's side has evicted a member that this node sees alive. The eviction is among the tombstones that
+		// this node would merge to enter the next epoch, or in the table that the invitation carries.
 		return rule("evicts-peer", Contest)
 	case f.claimsOut(in.Peer):
-		// The sender's entry for this node shows it as out.
+		// The sender's entry for this node shows it as out. Claim decides whether to contest or accept that.
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
 	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
-		// The sender has put this node out, and has already deleted the tombstone.
+		// The sender has put this node out, and has already deleted the tombstone. If the sender's epoch is the next
+		// one, any tombstone that this node has not seen is a claim. In any other epoch but this node's own, the
+		// tombstone must supersede the node's whole entry.
 		return rule("collected", f.Claim(in.From, deleted).Action)
 	case gap && !f.Leaving && f.diverged(in):
 		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
@@ -299,13 +303,16 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		// The sender's ring still lists this node, so joining it undoes no removal.
 		return rule("listed", ChangeSides)
 	case Removal(m.Peer, f.Policy) == message.Removed && f.putsOut(m.Peer):
-		// An operator on the winning side has removed this node.
+		// An operator on the winning side has removed this node. The node merges that tombstone, and is then out.
 		return rule("removed", Merge)
 	case f.Readmit:
+		// The sender's ring no longer lists this node, but the node is configured to rejoin after an eviction.
 		return rule("readmit", ChangeSides)
 	case f.present(from):
 		// The sender is a member of this node's ring too, so this side has begun to move.
 		return rule("following", ChangeSides)
 	}
+
+	// The node may not undo its eviction by itself, so the two rings stay apart.
 	return rule("separate", Stay)
 }

@@ -88,7 +88,8 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// The entry also has operations of other authors. Decide between the part and the whole entry.
+	// The entry also has operations of other authors. Decide between the part and the whole entry. The part is
+	// separable if each of its operations records which operations it has superseded.
 	for dot, op := range e.Ops() {
 		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
 			return part // the whole entry could put out a member of the side that has won a fork
@@ -100,11 +101,13 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
-			return e // the sender still has an operation of this history, so it has never collected the ID
+			// The sender still has an operation of another author that e has seen. A collection deletes a whole entry,
+			// so the sender's ring has not collected this one, and no deleted tombstone can have outdated e.
+			return e
 		}
 	}
 
-	// A separable part records which operations it has superseded, so none of them can return.
+	// A separable part is safe to keep, because none of the operations that it has superseded can return.
 	if e.Separable(kept) {
 		return part
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A savedState is a effect.State as it is written to disk.
+// A savedState is an [effect.State] as it is written to disk.
 type savedState struct {
 	Ring    string             `cbor:"1,keyasint,omitempty"`
 	Rec     *liveness.Rec      `cbor:"2,keyasint,omitempty"`
@@ -59,7 +59,8 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
 
-	// Keep the first error. checkList rejects a list with a null element, or with an element that has no ID.
+	// Keep the first error. checkList rejects a list with a null element, or with an element that has no ID. The
+	// checks run even if decoding has failed, so they must tolerate a partly decoded state.
 	err = cmp.Or(err, checkEpoch(saved.Epoch), checkList(saved.Recs), checkList(saved.Entries), checkList(saved.PastRingIDs))
 	for _, x := range saved.PastExits {
 		err = cmp.Or(err, checkList([]*placement.Entry{x.Own}))

@@ -58,7 +58,7 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 	}
 
 	n.takeTombstone(now, from, m.Entry, m.Ring.Epoch, out)
-	if l := n.leave; l != nil && l.own != nil {
+	if l := n.leave; l != nil && l.own != nil { // the node is announcing its leave
 		n.confirmLeave(now, from, l.ticket, out) // the rejection shows that the sender knows of the leave
 		return
 	}
@@ -123,7 +123,8 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		return
 	}
 
-	// The verdict says whether the node rejoins by itself, or stays out.
+	// The verdict says whether the node rejoins by itself, or stays out. n.changing is set if the node has evicted
+	// itself to change sides. n.notifier is the member that it is to join, or that has reported the removal.
 	verdict := n.facts(now).Out(n.changing)
 	own := n.replica.Own()
 	_, op := own.Winner(n.replica.Policy())
@@ -139,29 +140,30 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		host = n.notifier // other linked nodes may have been evicted together with this one
 	}
 
+	// Some meetings outlast the reset, which must leave the links to their partners and to host open.
 	meetings := n.takeSurvivingMeetings(now, op.Reason, host, out)
-	var links []string
+	var partners []string
 	for _, m := range meetings {
-		links = append(links, m.Node)
+		partners = append(partners, m.Node)
 	}
 
-	// The reset clears n.stay, which includes n.changing and n.weight, so the rest reads a copy.
+	// n.stay holds the fields that the reset clears, including n.changing and n.weight, so the rest reads a copy.
 	before := n.stay
-	n.reset(now, effect.ErrOut, append(links, host), out)
+	n.reset(now, effect.ErrOut, append(partners, host), out)
 	if before.changing {
 		n.changedSides = now
 	}
 	n.staysOut = verdict.Action == admission.StayOut
 	n.evicted = op.Reason == placement.Evicted
 
-	// Start a meeting with host, unless one is in progress.
-	if host != "" && !slices.Contains(links, host) {
+	// Start a meeting with host, unless one is in progress. It is Silent, because no caller waits for its result.
+	if host != "" && !slices.Contains(partners, host) {
 		// A Returning meeting yields to an operator's removal. A change of sides is not marked as one: an operator may
 		// have requested it, and the rules of Fork have already checked for a removal.
 		meetings = append(meetings, &meeting.Meeting{Ticket: n.tickets.Next(), Node: host, Silent: true, Returning: !before.changing})
 	}
 	if len(meetings) > 0 {
-		n.weight = before.weight
+		n.weight = before.weight // the meetings readmit the node with its former weight
 		n.meetings.Start(now, meetings, out)
 	}
 }

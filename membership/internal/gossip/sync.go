@@ -18,17 +18,18 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 		return
 	}
 
-	// The hash of the placement table also shows whether the peer is in this ring. A peer that is not known to be is
-	// unidentified, and is greeted instead of synchronized.
+	// The hash of the placement table also shows whether the peer is in this ring. A peer is unidentified until it has
+	// shown that it is in this ring. An unidentified peer is greeted, and is not synchronized.
+	standalone := d.Placement == 0 // the peer's table is empty
 	switch {
-	case d.Placement == 0:
+	case standalone:
 		p.Unidentified = true // it became standalone while it was linked
 	case p.Unidentified && d.Placement == g.replica.Table.Sum():
 		p.Unidentified = false // the message that marked it was stale
 		g.mesh.ClearForeign(now, from, out)
 	}
 	if p.Unidentified {
-		g.mesh.RepeatHello(now, p, d.Placement == 0, out)
+		g.mesh.RepeatHello(now, p, standalone, out)
 		return
 	}
 
@@ -36,7 +37,7 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 	if d.Placement == mine.Placement {
 		g.mesh.Confirm(now, p) // equal tables prove that the peer is on this node's side of any fork
 	}
-	p.Differs = message.Digest{}
+	p.Differs = message.Digest{} // d replaces any earlier digest of the peer
 	if d.Broadcasts != mine.Broadcasts {
 		g.offerBroadcasts(from, out)
 	}
