@@ -50,11 +50,12 @@ func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, 
 
 	// The reply may refer to the body, so it is encoded here, before the buffer is released.
 	defer it.from.buffer.Release()
-	if from.call == nil {
+	if from.call == nil { // a cast has no reply
 		return nil, nil
 	}
 
-	// Encode into the server's reusable buffer. AppendPlain is a fast path for simple types.
+	// Encode into s.reply, which the server reuses for each such reply. That is safe because the transport copies the
+	// reply before the next handler runs. AppendPlain is a fast path for simple types.
 	s := from.to
 	s.reply, ok = wire.AppendPlain(s.reply[:0], rep)
 	if !ok {

@@ -146,7 +146,10 @@ func (cs *Children) attach() error {
 	if ep.family == nil {
 		ep.family = &family{members: make(map[*keyedChild]struct{}), forwarded: make(map[callID]forwarding)}
 	}
-	if ep.current == s { // an abandoned init function may get here late
+
+	// Senders find the children through the endpoint. An init function goes on running after its start was aborted, and
+	// must not replace the children of a later incarnation.
+	if ep.current == s {
 		ep.children.Store(cs)
 	}
 	return nil

@@ -301,19 +301,22 @@ func (c *keyedChild) failQueue(cause error) {
 	if crash, ok := cause.(*CrashError); ok {
 		cause = crash.withoutStack()
 	}
+
+	// The init function may have failed with the error of a request that it has made. handlerError keeps a caller from
+	// taking that error for the fate of its own request.
 	err := handlerError(fmt.Errorf("start the child of key %.80q: %w", c.key, cause))
 
 	// A call fails with the cause, and a cast counts as dropped. Internal items, such as ticks, are only discarded.
-	calls, casts := 0, 0
+	openCalls, casts := 0, 0
 	items := c.takeQueue()
 	for i := range items {
 		switch it := &items[i]; {
 		case it.isCast():
 			casts++
 			c.ep.lose(it, transport.ErrDropped)
-		case it.kind == toHandler:
-			if it.req.isOpen() {
-				calls++
+		case it.isCall():
+			if it.req.isOpen() { // its caller still waits, and so receives err
+				openCalls++
 			}
 			c.ep.lose(it, err)
 		}
@@ -321,7 +324,7 @@ func (c *keyedChild) failQueue(cause error) {
 
 	// Log the failure unless callers have received it and no cast was lost. Such a failure may be routine, as for an
 	// unknown key.
-	if casts > 0 || calls == 0 {
+	if casts > 0 || openCalls == 0 {
 		logFailure(c.ep.k, "child failed to start", c.ep.name, err)
 	}
 }

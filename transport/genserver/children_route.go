@@ -76,10 +76,14 @@ func (cs *Children) routeOf(event string, role transport.Role) *route {
 
 // callChild is a shortcut for a local call to a parent: it puts the call directly into the mailbox of the key's child,
 // which saves the switch to the parent's goroutine. It reports false if the call must go through the parent, and so
-// through forward. The arguments are those of beginCall.
+// through forward. The arguments are those of beginCall, for a call without a stream.
 func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (c localCall, handled bool, err error) {
 	ep := cs.parent.ep
-	if !cs.parent.serving.Load() || ep.encode { // under EncodeLocal, the key must come from the decoded request
+
+	// The routes are not complete until the parent's init function has succeeded. Under EncodeLocal, the key must come
+	// from a request that has been encoded and decoded, as on the way through the parent's mailbox.
+	initSucceeded := cs.parent.serving.Load()
+	if !initSucceeded || ep.encode {
 		return localCall{}, false, nil
 	}
 
@@ -129,7 +133,10 @@ func (cs *Children) forward(it *item) bool {
 	if route == nil {
 		return false
 	}
-	parent.passedOver.Add(1) // the child counts the message as handled, so the parent must not
+
+	// The message reaches no handler of the parent. The parent's statistics include its children's, so the message would
+	// otherwise count as handled twice.
+	parent.passedOver.Add(1)
 
 	key, value, err := route.keyOf(parent.ep, it.event, it.value)
 	if err != nil {
@@ -140,7 +147,8 @@ func (cs *Children) forward(it *item) bool {
 		parent.ep.lose(it, err)
 	}
 
-	// Whether it has moved or failed, the parent no longer has the request.
+	// Whether the message has moved or failed, the parent is done with it. Remove a remote call from the parent's index of
+	// open calls, and let the garbage collector free the message's read buffer.
 	if it.req != nil {
 		parent.noteEnded(it.req)
 	}

@@ -32,8 +32,8 @@ func handlerError(err error) (seen error) {
 		return err
 	}
 
-	// A sentinel from NewError wraps nothing, so it is safe unless it has one of the transport's codes. Skipping the
-	// search matters to a server that refuses most of its calls with such an error.
+	// A codedError is a sentinel from NewError. It wraps nothing, so it is safe unless it has one of the transport's
+	// codes. Skipping the search matters to a server that refuses most of its calls with such an error.
 	if e, ok := err.(*codedError); ok && !transport.KnownCode(e.code) {
 		return err
 	}
@@ -56,7 +56,7 @@ func handlerError(err error) (seen error) {
 		return &Error{Code: transport.CodeOfHandler + found.code, Text: textOf(err), Data: found.data}
 	case transport.NotDelivered(&RequestError{Err: err}):
 		// The first code is harmless, but err also wraps or joins another error that means "not delivered". Return only
-		// the code, so that the caller cannot find that other error.
+		// the code, so that the caller cannot find that other error. The test wraps err as a local caller would get it.
 		return &Error{Code: found.code, Text: textOf(err), Data: found.data}
 	}
 	return err

@@ -72,13 +72,14 @@ func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 	cancel := Monitor(s.ep.k, ref, func(d Down) {
 		s.do(func() {
 			if !w.stopped.Load() {
-				s.disown(w)
+				s.disown(w) // a monitor fires once, so the incarnation need not keep it any longer
 				down(d)
 			}
 		})
 	})
 
-	// If the server has ended since it took ownership of w, w.stop has run before there was a monitor to cancel.
+	// The incarnation may have ended since ownLocked. w.stop has then found no function in w.cancel, so cancel the
+	// monitor here.
 	w.cancel.Store(&cancel)
 	if w.stopped.Load() {
 		cancel()

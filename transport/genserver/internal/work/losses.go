@@ -113,8 +113,8 @@ func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
 		return
 	}
 
-	// A period fails if it has lost a large enough share of its calls, unless it is long and they mostly came
-	// one at a time.
+	// A period fails if it has lost a large enough share of its calls, unless the period is long and the calls mostly
+	// came one at a time.
 	fails := inPeriod.fails(standing) && !l.isSparse(now)
 	l.endPeriod(now, fails)
 
@@ -123,9 +123,9 @@ func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
 	manyRefused := inPeriod.Refused > 0 && inPeriod.Refused*lossShare >= inPeriod.Taken
 	switch {
 	case fails && len(lengths) >= failingMin:
-		usual := lengths[len(lengths)/2]
+		usual := lengths[len(lengths)/2] // the median
 		l.report(now, min(max(holdFactor*usual, holdMin), holdMax))
-	case manyRefused: // so many need no further proof
+	case manyRefused: // one such period is proof enough
 		l.report(now, holdMin)
 	}
 }
