@@ -129,7 +129,8 @@ func (a Admin) Import(ctx context.Context, kind string, items []Item[any], o Imp
 	return results, nil
 }
 
-// write sends items in batches, each a copy of q.
+// write sends items in batches, and returns a result for each item, in order. The request q supplies the kind and the
+// options of every batch. After an error, the results cover only the items before the batch that has failed.
 func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([]Imported, error) {
 	results := make([]Imported, 0, len(items))
 	for len(results) < len(items) {

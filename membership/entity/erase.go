@@ -19,7 +19,8 @@ import (
 // Behind the conversion, a state is an any that holds a *S, which costs an activation one more allocation.
 // "go test -run CompiledSize ./membership/entity -long" checks the code that one more kind adds.
 
-// eraseKind returns the definition of k, which has its own copy of the list of handlers.
+// eraseKind returns k without its type parameter. In this file, "erase" means type erasure, and is unrelated to
+// [Admin.Erase]. The definition has its own copy of the list of handlers.
 func eraseKind[S any](k *Kind[S]) *definition {
 	d := &definition{
 		reader: eraseReader(k),

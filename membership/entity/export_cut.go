@@ -38,14 +38,15 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 	c.states = make(map[string]map[string]bool)
 	defer c.hold.release()
 
-	// Let the pending messages finish, and then suspend delivery, so that no message takes effect while the states are
-	// read.
+	// Let the pending messages in memory finish. Then suspend delivery, so that no message takes effect while the states
+	// are read.
 	err := x.awaitMessages(ctx, inMemory)
 	if err == nil {
 		err = c.begin(ctx)
 	}
 	if err != nil {
-		// The states in memory may be the only copies, so the caller gets those that can be read.
+		// The export has failed. But the states in memory may be the only copies, so yield all that can be read before
+		// the error. That scan is not consistent with the messages anyway, so let delivery resume first.
 		c.hold.release()
 		return cmp.Or(x.scanKinds(ctx, inMemory), err)
 	}
@@ -161,6 +162,7 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return flushErr
 	}
 
+	// Report a failed scan last. The states in memory may be the only copies, so the caller gets all that were read.
 	if err := c.emitDeletedSenders(kind, seen, emit); err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (j *exportJournal) update(ctx context.Context) error {
 		return err
 	}
 
-	// The entries are added only now, by one goroutine.
+	// Merge the pages here, and not in the readers, because no lock guards the maps of j.
 	var complete []*journalSource
 	for i, s := range j.sources {
 		if errs[i] != nil {
@@ -84,7 +84,7 @@ func (j *exportJournal) update(ctx context.Context) error {
 			if !s.stored {
 				return fmt.Errorf("%w: %w", ErrIncomplete, j.lapse)
 			}
-			continue // never read it again, because rows are now exported without its entries
+			continue // drop this journal for good, because rows are about to be exported without its entries
 		}
 		complete = append(complete, s)
 		for _, page := range pages[i] {

@@ -27,16 +27,16 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 			return err
 		}
 
-		// A hop ends once none of its messages is pending, which only a complete listing shows. The messages that they
-		// have sent form the next hop.
+		// A hop is the set of messages that were pending when the previous hop ended. It ends once none of them is
+		// pending, which only a complete listing can show. Before the first hop, awaited is empty.
 		if isComplete {
 			maps.DeleteFunc(awaited, func(id string, _ bool) bool { return !pending[id] })
 		}
 		hopEnded := isComplete && len(awaited) == 0
-		switch {
-		case hopEnded && (len(pending) == 0 || hops == maxExportHops):
-			return nil
-		case hopEnded:
+		if hopEnded {
+			if len(pending) == 0 || hops == maxExportHops {
+				return nil
+			}
 			awaited = pending
 			hops++
 		}
@@ -70,7 +70,8 @@ func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[st
 			switch {
 			case row.Parked, row.Postponed, row.Attempts > 0, row.Error != "", closed[row.Kind]:
 				stuck++
-			case row.Method != "": // an alarm follows from its state
+			case row.Method == "": // an alarm needs no wait, because an import derives it from the exported state
+			default:
 				ids[row.ID] = true
 			}
 		}

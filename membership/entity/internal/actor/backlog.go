@@ -50,10 +50,12 @@ func (a *Activation) shouldPostpone() bool {
 // postpone adds a delivery to the backlog, and returns the result for its genserver handler. That is genserver.Later,
 // which defers the reply, unless the entity is stopping or the backlog is full.
 func (a *Activation) postpone(p postponed) error {
-	if a.backlog == nil { // the first postponed delivery
+	// The first postponed delivery registers the handler of turns. Only this goroutine writes a.backlog, so it may read
+	// the field without the lock.
+	if a.backlog == nil {
 		genserver.Handle(a.server, turnEvent, a.handleTurn)
 	}
-	p.inv.Request = slices.Clone(p.inv.Request) // it may keep a whole read buffer alive
+	p.inv.Request = slices.Clone(p.inv.Request) // the original may keep a whole read buffer alive during the wait
 
 	a.mu.Lock()
 	defer a.mu.Unlock()

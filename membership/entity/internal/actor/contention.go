@@ -46,34 +46,37 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 		return a.prepareDelivery(ctx, epoch, separated)
 	}
 
-	need, contends := a.freshnessAmongReplicas(h, separated)
-	if separated && contends {
+	need, unleasedUpdate := a.freshnessAmongReplicas(h, separated)
+	if separated && unleasedUpdate {
 		return a.prepareUpdate(ctx, need)
 	}
 
 	// prepare loads the state only if the cached one does not meet the need.
 	loaded, err = a.prepare(ctx, need)
 
-	// Record the epoch, so that the next delivery need not load the state again. Among separated replicas, that would
-	// also skip fenceUpdates, so only prepareDelivery records it there.
+	// Record the epoch, so that the next delivery skips prepareDelivery, and does not load the state again. Among
+	// separated replicas, the delivery must not skip it, because prepareDelivery also calls fenceUpdates.
 	if err == nil && loaded && !separated {
 		a.contention.epoch = epoch
 	}
 	return loaded, err
 }
 
-// freshnessAmongReplicas returns how current the state must be for the handler of a.run. Contends reports that the run
-// may write the key without a lease that keeps separated replicas from writing it too.
-func (a *Activation) freshnessAmongReplicas(h *Handler, separated bool) (need commit.Freshness, contends bool) {
+// freshnessAmongReplicas returns how current the state must be for the handler of a.run.
+//
+// The result unleasedUpdate reports that the run may write the key for a caller, and that no lease excludes other writers.
+// It is false for a read-only handler, and for a background handler, which is a timer or a rewrite. For a delivery, it is
+// false only among separated replicas, because only those consult the leases before an update.
+func (a *Activation) freshnessAmongReplicas(h *Handler, separated bool) (need commit.Freshness, unleasedUpdate bool) {
 	need = a.freshness(h)
-	holdsLease := separated && a.run.Delivery
-	contends = !holdsLease && !h.readOnly && !h.background
+	leaseExcludesWriters := separated && a.run.Delivery
+	unleasedUpdate = !leaseExcludesWriters && !h.readOnly && !h.background
 
 	// A load balancer may have sent the key's last update to another replica, so add a check of the version.
-	if contends && a.pool.config.Mode.Shared() {
+	if unleasedUpdate && a.pool.config.Mode.Shared() {
 		need = need.Checked()
 	}
-	return need, contends
+	return need, unleasedUpdate
 }
 
 // admitFromMemory decides whether a message that was sent in memory mode may start.
@@ -149,7 +152,7 @@ func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (
 
 	// A state that was loaded after the holder's fenceUpdates would commit, and waste the holder's run.
 	// So a newly loaded state needs a new read of the leases. A key without a state always does,
-	// because it has no version that the holder could have changed.
+	// because it has no version that the holder could have changed. Loading a state clears c.admitted.
 	newlyLoaded := !c.admitted || !a.HasState()
 	err = tasks.AdmitUpdate(ctx, a.key, newlyLoaded)
 	c.admitted = err == nil

@@ -67,14 +67,14 @@ func (a *Activation) cancelKill() {
 func (a *Activation) killCause() error {
 	a.mu.Lock()
 	w, preempted := a.work, a.preempted
-	a.extendGraceLocked()
+	a.extendGraceLocked() // graceEnd keeps moving forward while the handler is within its time limit
 	inGrace := time.Now().Before(a.graceEnd)
 	a.mu.Unlock()
 
 	epoch, _ := a.pool.config.Table.Current() // the node's current standing in its cluster
 
-	// Miss tells how long the handler has been calling a kind that has no host. A drain does not wait for such a
-	// handler.
+	// miss.Lasted is how long the handler has been calling a kind that has no host. A drain waits for such a handler
+	// only for hostPatience.
 	miss := w.hostWait.Current(time.Now())
 	switch {
 	case preempted:
@@ -87,7 +87,7 @@ func (a *Activation) killCause() error {
 		return interruptedBy(miss)
 	case inGrace:
 		return nil
-	case !w.limited:
+	case !w.limited: // no handler is running under the kind's time limit
 		return interrupted(fmt.Sprintf("it has delayed the move of its key by %v; Kind.Timeout gives a handler more time", keys.StuckAfter))
 	}
 

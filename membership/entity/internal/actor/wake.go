@@ -30,10 +30,10 @@ func (p *Pool) Wake(name string, done func()) {
 	for {
 		a, wait := p.tryWake(key)
 		if a != nil {
-			a.start(done, nil)
+			a.start(done, nil) // without a Kind.Init, no caller's context is needed
 			return
 		}
-		if wait == nil {
+		if wait == nil { // the entity runs already, or cannot start soon
 			done()
 			return
 		}
@@ -75,11 +75,11 @@ func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
 	defer p.mu.Unlock()
 	switch a := p.activations[key]; {
 	case a == nil: // the entity is dormant
-	case a.stopping.Load():
+	case a.stopping.Load(): // a new activation can start once this one has ended
 		return nil, a.done
-	case a.started:
+	case a.started: // its server accepts the call
 		return nil, nil
-	default:
+	default: // another call is starting the entity
 		return nil, a.ready
 	}
 

@@ -41,8 +41,11 @@ func (p *Pool) check(a *Activation) {
 		a.stop()
 	}
 	orphaned := p.orphanedForLocked(a, w) // how long the handler has run without a caller
-	limit := p.hangLimitLocked(a, w)
-	evicted := a.evicted // another key waits for this entity to stop
+	limit := p.hangLimitLocked(a, w)      // negative if there is none
+	evicted := a.evicted                  // another key waits for this entity to stop
+
+	// The configured limit may be long or absent, so warn at the default limit. Warn once for each run of user code,
+	// which w.number identifies.
 	warn := orphaned >= hangTimeout && a.warned != w.number
 	if warn {
 		a.warned = w.number

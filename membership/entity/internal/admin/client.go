@@ -58,6 +58,9 @@ func (c Client) stream(ctx context.Context, event string, q Request, trailer any
 
 	in := bufio.NewReader(stream)
 	err = protocol.ReadScan(in, visit)
+
+	// The end of ctx closes the stream, so report its cause instead of the failed read. ErrScanStopped takes precedence,
+	// because it tells the caller that visit has returned false, and must not be called again.
 	if ctx.Err() != nil && err != protocol.ErrScanStopped {
 		return context.Cause(ctx)
 	}

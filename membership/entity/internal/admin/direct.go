@@ -43,7 +43,8 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 		return d.erase(ctx, q)
 	}
 
-	// The remaining events concern the queue.
+	// The remaining events concern the queue. For a mistyped kind they would find nothing, or pause nothing, and appear
+	// to succeed. So check that the kind exists.
 	if d.Queue == nil {
 		return r, fmt.Errorf("%w: the Store has no queue", protocol.ErrConfig)
 	}
@@ -64,7 +65,9 @@ func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err e
 	case RetryAllEvent:
 		r.Count, err = d.Queue.RetryFailed(ctx)
 	case PauseEvent, ResumeEvent:
-		_, err = store.WritePause(ctx, d.Records, q.Kind, event == PauseEvent, q.Name)
+		paused := event == PauseEvent
+		owner := q.Name // of a temporary pause, as for an import; otherwise empty
+		_, err = store.WritePause(ctx, d.Records, q.Kind, paused, owner)
 	default:
 		err = transport.ErrNoHandler
 	}

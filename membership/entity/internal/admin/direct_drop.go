@@ -61,7 +61,7 @@ func (d Direct) endBatches(ctx context.Context, kind string, alarm *store.Row) e
 		switch {
 		case err != nil:
 			return err
-		case rewritten:
+		case rewritten: // an instance may have taken the new row, so another recall is needed
 			recalled = false
 			if !backoff.Wait(ctx, flow.PollMax, nil) {
 				return ctx.Err()

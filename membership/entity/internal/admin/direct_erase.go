@@ -87,11 +87,14 @@ func (e *erasure) attempt(ctx context.Context) error {
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}
 
-	// Open takes the state and the metadata that a host has in memory, and there are none here.
+	// Open takes the state and the metadata that a host has in memory, and there are none here. A repair takes the place
+	// of the key's activation.
 	c := mode.Open(e.key, "", "", new(repair))
-	// Load the state before deleting the messages. A later commit that sends the key another message then causes a
-	// conflict. The last argument forces a read.
-	old, _, err := c.Load(ctx, commit.Latest, true)
+
+	// Load the state before deleting the messages. If the key then commits, and sends itself another message, c.Erase
+	// fails with a conflict.
+	const forceRead = true
+	old, _, err := c.Load(ctx, commit.Latest, forceRead)
 	if err != nil && !errors.Is(err, protocol.ErrBadState) { // unreadable metadata is replaced
 		return err
 	}
@@ -99,17 +102,21 @@ func (e *erasure) attempt(ctx context.Context) error {
 		return err
 	}
 
+	// Read the record itself, for its version and the hash of its document. Version 0 means that the key was never
+	// stored. Write nothing then, because the write would put the key's name in the store.
 	record, err := e.States.Read(ctx, e.key)
-	if err != nil || record.Version == 0 { // a write would only add the key's name
+	if err != nil || record.Version == 0 {
 		return err
 	}
 	e.existed = true
 
-	// The next record has no state and no alarms. Advance clears each alarm through a zero time. The key's document,
-	// which Kind.Document derives from its state, is deleted if it had one. A Document without JSON requests that.
+	// The next record has no state and no alarms. Advance clears each alarm whose new time is zero.
 	next := old
 	next.State = nil
 	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})
+
+	// If the key has a document, which Kind.Document has derived from its state, delete that too. A Document without
+	// JSON requests the deletion.
 	if meta, _ := dedup.ParseMeta(record.Meta); meta.Document != (dedup.DocumentHash{}) {
 		next.Document = &store.Document{Force: true}
 		if err := e.Pages.EnableDocuments(ctx); err != nil {

@@ -63,8 +63,11 @@ func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil 
 		if l.delayed != nil {
 			messages, _ = l.delayed(ctx, limit)
 		}
+
+		// A host takes a delayed message no earlier than policy.Lookahead before it is due. That does not hold for a
+		// message with attempts, which an operator's retry has started ahead of its time.
 		for _, m := range messages {
-			if m.ID == id && m.Attempts == 0 { // an operator's retry runs a message before its time
+			if m.ID == id && m.Attempts == 0 {
 				return nil, m.Due.Add(-policy.Lookahead)
 			}
 		}
