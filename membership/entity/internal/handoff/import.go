@@ -83,9 +83,10 @@ func (m *batchImport) reply(ctx context.Context, from genserver.From, b protocol
 func (m *batchImport) importAll(states []protocol.State) error {
 	var wg sync.WaitGroup
 
-	// The counter next is the index of the next state to take. The counter done counts the imported states, except
-	// those of deleted keys, and lost counts the states that were discarded because the store already had another.
-	var next, done, lost atomic.Int64
+	// The counter next is the index of the next state to take. The counter received counts the states that this attempt
+	// has finished, except the tombstones of deleted keys, which have no Data. The counter lost counts those among them
+	// that were discarded, because the store already had another state of the key.
+	var next, received, lost atomic.Int64
 	errs := make([]error, min(importers, len(states)))
 
 	// The workers take the states in turn. Each stops at its first error.
@@ -102,7 +103,7 @@ func (m *batchImport) importAll(states []protocol.State) error {
 				}
 				m.progress[i] = imported
 				if states[i].Data != "" {
-					done.Add(1)
+					received.Add(1)
 				}
 				if !kept {
 					lost.Add(1)
@@ -111,7 +112,7 @@ func (m *batchImport) importAll(states []protocol.State) error {
 		})
 	}
 	wg.Wait()
-	m.Table.Imported(int(done.Load()), int(lost.Load()))
+	m.Table.Imported(int(received.Load()), int(lost.Load()))
 	return cmp.Or(errs...)
 }
 

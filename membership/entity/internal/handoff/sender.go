@@ -128,6 +128,9 @@ func (s *Sender) runLane(to string, lane int) {
 
 		body = protocol.AppendBatch(slices.Grow(body[:0], shipment.Size), shipment.Batch)
 		began := time.Now()
+
+		// An outcome that remains in doubt needs no case of its own. The reply is then empty, so the states count as not
+		// taken. Deleting them instead could lose the only copies.
 		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
@@ -177,12 +180,14 @@ func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bo
 		if err == nil {
 			return reply, false
 		}
+
+		// The node no longer runs the host that body was meant for, so a repetition could not reveal the outcome.
 		if errors.Is(err, transport.ErrNoServer) || errors.Is(err, protocol.ErrReplaced) {
 			return none, mayHaveArrived
 		}
-
-		// Only a batch that may have arrived must be repeated. Any other can be placed again.
 		s.peers.warn(to, err)
+
+		// Only a body that may have arrived must be repeated. Otherwise the caller is free to choose another receiver.
 		if !transport.NotDelivered(err) {
 			mayHaveArrived = true
 		}

@@ -52,9 +52,13 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 	epoch, _ := d.Table.Current()
 	p := epoch.Placement
 
-	// A node that is out of the ring serves nothing. A successor is another reachable host of the kind. While this host
-	// stands in, the successor may only be standing in too, so the check is repeated below with the peers' answers.
-	if p.Out || !d.StandsIn() && hasSuccessor(p, nil) {
+	if p.Out { // a node that is out of its cluster serves nothing
+		return protocol.NeedNothing
+	}
+
+	// A successor is another reachable host of the kind. While this host stands in, the other host may only be standing
+	// in too. The decision then needs the peers' answers below.
+	if !d.StandsIn() && hasSuccessor(p, nil) {
 		return protocol.NeedNothing
 	}
 
@@ -71,6 +75,7 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 	for id, drains := range d.Exchange.peerDrains(ctx, p) {
 		draining[id] = slices.Contains(drains.Kinds, d.kind)
 		if awaitsPeers {
+			// Each need includes the lower ones. NeedCalls is the highest that this host knows, so it caps a peer's value.
 			need = max(need, min(drains.Need, protocol.NeedCalls))
 		}
 	}

@@ -83,7 +83,7 @@ func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string
 	wg.Wait()
 
 	// Polling one peer at a time keeps a long handoff from costing O(n^2) calls per interval.
-	slices.Sort(pending)
+	slices.Sort(pending) // the goroutines have appended in any order, which would otherwise show in missing
 	var backoff flow.Backoff
 	for i, id := range pending {
 		for !ask(id) {

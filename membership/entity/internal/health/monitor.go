@@ -252,9 +252,10 @@ func (m *Monitor) checkAvailability() {
 	m.publish() // now, because the arbiter below may wait long for other hosts
 
 	// An audit checks that the host still uses the right database. Run one that is due whenever writes can succeed,
-	// which includes a refusal, because they could be going to a copy of the store.
-	inUse := err == nil && (m.outage == nil || refusal != nil)
-	if inUse && !time.Now().Before(m.nextAudit) {
+	// because they could be going to a copy of the store. A refusal counts as an outage, but lets some writes succeed.
+	noTotalOutage := m.outage == nil || refusal != nil
+	takesWrites := err == nil && noTotalOutage
+	if takesWrites && !time.Now().Before(m.nextAudit) {
 		m.audit() // before the arbiter can announce the host again
 	}
 

@@ -53,7 +53,7 @@ func (p *Profile) Totals() Usage {
 
 // Keys returns the recent usage of the active keys, and of those in the sketches.
 func (p *Profile) Keys() map[string]Usage {
-	p.Sweep() // adds the latest counts of the active keys to the totals
+	p.Sweep() // recentUsage, below, returns only the counts that have been swept
 	all := make(map[string]Usage)
 	add := func(key string, later Usage) {
 		if later == (Usage{}) {

@@ -146,7 +146,7 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 		// have seen. Wait for it: a node that has just joined a cluster must not create a key as if it were still
 		// standalone.
 		return false, nil
-	case !t.ownsLocked(key) || !t.epoch.Routable():
+	case !t.ownsLocked(key) || !t.epoch.Routable(): // a node is not routable while it is below MinMembers, for example
 		return false, protocol.ErrRetry
 	case t.seized[key]: // an operator has reserved the key
 		return false, nil

@@ -59,7 +59,7 @@ func (o *InStore) inspectsQueue() bool {
 // them. They are its part of membership.Cluster.Unhosted.
 func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
 	// Among the hosts that share a store, only one lists the kinds that have rows. That host adds them to o.unhosted,
-	// the set of candidates. The loop below removes the candidates that have a host or have no rows.
+	// the set of candidates.
 	inspects := o.inspectsQueue()
 	var withRows []string // includes the kinds whose rows are not due yet, which no count shows
 	if inspects {
@@ -71,6 +71,9 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 
 	// A store without leases cannot list its kinds. Each host then measures the kinds to which it has sent messages.
 	responsible := inspects || !o.queue.HasLeases()
+
+	// Measure the candidates. Remove a candidate if another host is responsible for it, if it has a host, or if it has no
+	// rows. This host's own kind is removed too, because the host measures that queue anyway.
 	for _, kind := range o.unhosted.list() {
 		cause := o.checkHost(kind) // nil if the kind has a host
 		if !responsible || kind == o.Kind || cause == nil {

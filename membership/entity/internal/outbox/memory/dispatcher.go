@@ -176,8 +176,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	began := time.Now()
 	var err error
 	if d.IsAlarm() {
-		// Counted is the time at which Retries was counted. The entity ignores that count for an alarm that is due
-		// later.
+		// The entity may have replaced the alarm since its failures were counted. Counted is the time of the count, so
+		// that an alarm which is due after that time does not inherit the retries.
 		inv := protocol.Invocation{Retries: d.Attempts - 1, Counted: d.Added.UnixMicro(), Ticket: d.ticket}
 		_, err = delivery.InvokeAlarm(ctx, x.Routes.Alarm(x.Kind), d.Key, inv)
 	} else {

@@ -21,7 +21,7 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 	var detached []*Delivery
 	size := 0
 	for _, d := range x.accepted {
-		if size >= protocol.ParcelBytes {
+		if size >= protocol.ParcelBytes { // the usual size; the last message may exceed it, up to MaxParcelBytes
 			break
 		}
 

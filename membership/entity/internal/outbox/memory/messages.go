@@ -169,13 +169,16 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 	now := time.Now()
 
 	// add counts a row. It first sets the fields that a stored row would have, so that Row.Age applies the same rule in
-	// both modes. A waiting row is late since its creation, however often its receiver has refused it. A running row
-	// counts its attempt, as a lease does, and is late only if that attempt is not the first.
+	// both modes.
 	add := func(r store.Row) {
-		switch r = running.apply(r); r.Status {
+		r = running.apply(r)
+		switch r.Status {
 		case store.StatusWaiting:
+			// The row is late since its creation, however often its receiver has refused it.
 			r.Due = r.Created
 		case store.StatusRunning:
+			// A stored row counts the running attempt. Age is then 0 during the first attempt, and the time since the
+			// row's creation during a later attempt.
 			r.Due = now
 			r.Attempts++
 		}
@@ -198,7 +201,7 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, d := range x.accepted {
-		if !d.IsAlarm() {
+		if !d.IsAlarm() { // the alarms were counted from the schedule
 			add(d.row())
 		}
 	}
@@ -227,11 +230,15 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	}
 	x.finishLocked(d, took, err) // records the error, and starts the receiver's next deliveries
 
-	// The message ends if it was dropped, if the host has closed, or if it is given up. Progress.Lost reports that it
-	// may have taken effect, and must not be repeated.
+	// The message has ended if an operator has dropped it, if a drain has handed it over, or if the host has closed.
+	// Dropped is set in the first two cases.
 	ended := d.Dropped || x.Life.Err() != nil
+
+	// The message is lost if this host gives it up. Progress.Lost reports that it may have taken effect, and must not be
+	// repeated.
 	blocksOutbox := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
 	lost := blocksOutbox || d.Progress.Lost()
+
 	wasParked := d.Parked
 	if ended || lost {
 		d.Progress.Close()

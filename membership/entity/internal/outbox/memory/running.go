@@ -52,6 +52,8 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 		// Marking the request as intercepted hides it from the outgoing interceptors, which should see only the
 		// delivery.
 		m := genserver.Message{Ref: server.name, Event: protocol.RunningEvent, Value: keys, Intercepted: true}
+
+		// The reply has the store.FailureKey of each running delivery.
 		ids, _ := genserver.Do[[]string](ctx, x.router.Cluster().Kernel(), m)
 		mu.Lock()
 		defer mu.Unlock()
@@ -60,7 +62,8 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 		}
 	}
 
-	// Group the keys by their hosts, which get one request for many.
+	// Group the keys by their hosts, so that one request covers many keys. The name in the map's key is the reference of
+	// the host's server, whose suffix names the node.
 	byServer := make(map[inKind][][]byte)
 	for to := range x.slowReceivers() {
 		if host, ok := x.Routes.Router(to.kind).Placement().HostOf(to.name); ok {

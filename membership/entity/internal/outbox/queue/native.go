@@ -35,7 +35,7 @@ type round struct {
 
 	ready, scheduled Reads
 	promoteNext      bool // if both reads are due
-	contended        bool
+	contended        bool // ready rows may be waiting for the host to have room; see Progress.Contended
 
 	cursor int64
 	lap    lap
@@ -74,7 +74,8 @@ func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, er
 	}
 	mayRead := r.ready.Due() && d.Limit > 0
 
-	// promoteNext gives the scheduled rows the next turn after each read of ready rows.
+	// promoteNext gives the scheduled rows the next turn after each read of ready rows. That read is usually the
+	// cursor's next page. During a long lap it is a survey, which offers the first rows of every key.
 	switch {
 	case r.scheduled.Due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
@@ -144,7 +145,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 	skipped := fullPositions(d.Backlogged)
 	rest := remainingArcs(r.arcs, r.cursor, skipped)
 	if len(rest) == 0 { // nothing is left to read in this lap
-		r.lap.occupied = true
+		r.lap.occupied = true // the skipped keys may have old rows, so endLap must not raise the floor
 		r.endLap()
 		return nil
 	}
@@ -264,18 +265,19 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 	}
 
 	due, upcoming := SplitAt(decode(rows), now)
-	full := len(due) == q.Limit
+	full := len(due) == q.Limit // further rows may be due
 	crowded := full || r.burst
 	changes, anyOwn := r.offerOrPromote(due, now, crowded, d)
 
 	// Plan the next read. It comes sooner if this one has found work, and at the latest when the host's next row is
 	// due.
-	r.scheduled.Rest(began, anyOwn || full)
-	r.scheduled.ExpectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
-
-	var promoted []store.Row
+	foundWork := anyOwn || full
+	r.scheduled.Rest(began, foundWork)
+	truncated := len(rows) == q.Limit // the host's next row may lie beyond the page
+	r.scheduled.ExpectFirst(upcoming, now, d.Share, truncated)
 
 	// Write the positions. The promoted rows are then ready, so the cursor must pass over all positions once more.
+	var promoted []store.Row
 	if len(changes) > 0 {
 		promoted, err = r.table.Change(ctx, changes)
 		r.readAgain()

@@ -83,11 +83,17 @@ func (p nativePath) Complete(ctx context.Context, headers []store.Row) ([]store.
 // one applies.
 func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
 	b, err := p.QueueTable.Measure(ctx, kind)
-	if err != nil || max(b.Messages, b.LateAlarms)+b.Parked < store.MaxCount {
+	if err != nil {
 		return b, err
 	}
 
-	// The counted rows may all wait on purpose, being parked or not late. They could then hide late rows, so also
+	// The limit applies to messages and to alarms separately. Parked rows use up the limit too, and Parked does not tell
+	// of which sort they are. If the sum stays below the limit, the store has examined all rows of both sorts.
+	if max(b.Messages, b.LateAlarms)+b.Parked < store.MaxCount {
+		return b, nil
+	}
+
+	// Rows that are parked, or not notably late, may have used up the limit and so hidden late rows. In that case, also
 	// measure the rows that run next.
 	messagesPunctual := b.Messages == store.MaxCount && b.OldestMessage < NotableAge
 	alarmsPunctual := b.LateAlarms == store.MaxCount && b.OldestAlarm < NotableAge

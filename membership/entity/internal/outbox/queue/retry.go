@@ -47,7 +47,7 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 	for {
 		rows, err := q.config.Finder.Find(ctx, []string{id})
 		if err != nil || len(rows) == 0 {
-			return found, store.ReadError(err)
+			return found, store.ReadError(err) // a row that an earlier pass has read still counts as found
 		}
 		found = true
 
@@ -64,8 +64,9 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 		case mayBeRunning(&row, now):
 			return true, nil
 		case row.Attempts == 0 && row.Created.After(now):
-			// The row is not due yet, so no host can have leased it. The store decides whether a retry makes it due
-			// earlier.
+			// The Created of an alarm or a delayed message is its scheduled time. That time has not come, so no host has
+			// leased the row. Use the store's own Retry, which makes a message due now, but keeps an alarm at its
+			// scheduled time. The change below would make both due now.
 			return q.config.Client.Retry(ctx, id)
 		}
 

@@ -31,8 +31,8 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 			return false, nil
 		}
 
-		// Read the rows around the last time that the fast clock has shown. From is an absolute time, and Within counts
-		// from the corrected present. Overlap adds a small margin.
+		// Read the rows around step.From, the last time that this host has read from the fast clock. The query's From is
+		// an absolute time, and Within counts from the corrected present. Overlap adds a small margin.
 		s.delayed = &Pager{Query: store.QueueQuery{
 			Kinds:  []string{q.config.Kind},
 			From:   step.From.Add(-policy.MaxEarlyDelay), // the hosts may have been behind

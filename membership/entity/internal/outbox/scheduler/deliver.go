@@ -102,41 +102,49 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 	flow.GrowStack()
 	inv := protocol.Invocation{Retries: failures}
 
-	// calling is the task's stage during the call. A local entity reports the start of its handler through Begin.
-	// Another host does not, so the task counts as running at once.
-	calling := running
+	// A task is local if this host owns its key. A local entity reports the start of its handler through Begin, which
+	// finds the task by inv.Task. Another host does not report it, so there the task counts as running at once.
+	stageDuringCall := running
 	var turns turnSource = s.router
 	if t.local {
+		stageDuringCall = sent
 		turns = s.config.Gate
-		inv.Task, calling = t.serial, sent
+		inv.Task = t.serial
 	}
-	// Without MaxRate, the first call needs no ticket. If it is refused, it has at least loaded the state without
-	// occupying a turn.
-	for needsTurn := s.config.Limits.MaxRate > 0; ; needsTurn = true {
+
+	// Under MaxRate, every call waits for a turn first. Otherwise the first call goes without a ticket. If the entity
+	// refuses that call, it has at least loaded its state without occupying a turn.
+	needsTurn := s.config.Limits.MaxRate > 0
+	for {
 		if needsTurn && s.advance(t, awaitingTurn) {
 			inv.Ticket = turns.AwaitTurn(ctx, t.Key, false) // false: not urgent
 		}
 
 		// advance reports false if the task has been released.
-		if !s.advance(t, calling) {
+		if !s.advance(t, stageDuringCall) {
 			turns.ForfeitTurn(t.Key, inv.Ticket)
 			return
 		}
 
-		// If the entity is running a call, the task may wait for long, so another key may get its slot meanwhile. Slots
-		// matter only if Limits.Enforced is set, which means that MaxDeliveries limits the running handlers.
+		// If the entity is running a call, the task may wait for long. Unless the task has waited for a turn, let another
+		// key have its slot meanwhile. A slot is one of the MaxDeliveries places, and Enforced reports that this limit
+		// applies to the running handlers.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}
+
 		began := time.Now()
 		early, err := s.invoke(ctx, t, inv)
-		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) { // no entity may have seen the ticket
+
+		// A call that was not delivered, or was canceled, may have left its ticket unused.
+		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) {
 			turns.ForfeitTurn(t.Key, inv.Ticket)
 		}
 		if !errors.Is(err, protocol.ErrNoTurn) {
 			s.finish(t, time.Since(began), early, err)
 			return
 		}
+		needsTurn = true
 	}
 }
 
@@ -228,7 +236,13 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		err = s.conflicts.note(t, err, time.Now()) // repeated conflicts become an error that is logged and backs off
 	}
 	s.mu.Unlock()
-	if released || err != nil && s.config.Life.Err() != nil { // Run releases the task
+	if released { // the release has returned the row
+		return
+	}
+
+	// If the host has closed, that may be the cause of the error, which must not count against the row. Run releases the
+	// task instead.
+	if err != nil && s.config.Life.Err() != nil {
 		return
 	}
 

@@ -154,7 +154,7 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 	defer s.config.Schedule.Wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.surplus = append(turns, s.surplus...) // the next read passes these rows to the queue
+	s.surplus = append(turns, s.surplus...) // they become the Returned of the next queue.Demand
 
 	// A change that stays in s.returns is sent again.
 	for id, e := range batch {

@@ -37,7 +37,8 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	}
 
 	// Return all unstarted rows of the keys that came last. Serial numbers give the order in which the host took the
-	// tasks. Only a key's first task and its alarm keep their turns.
+	// tasks. A row that keeps its turn is offered again before any other. That applies to a key's first task and its
+	// alarm. The key's further messages wait until the queue reads them as usual.
 	slices.SortFunc(line, func(a, b *task) int { return cmp.Compare(a.serial, b.serial) })
 	surplus := make(map[*lane]bool, count)
 	for _, t := range line[len(line)-count:] {
