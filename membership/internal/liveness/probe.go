@@ -47,9 +47,12 @@ func (d *Detector) nextTurn(out *Output) {
 		return
 	}
 
-	// The number of the round gives every member a different target. The loop normally ends after this member's own.
-	// A suspect target may fail to probe its target, so this member goes on to that node too, and so on along the
-	// chain. Otherwise, when many nodes fail at once, most would be detected late.
+	// The number of the round selects this member's target. Members that agree on the round, and monitor the same nodes,
+	// all get different targets.
+	//
+	// The loop normally ends after this member's own target. A suspect target may fail to probe its target, so this
+	// member goes on to that node too, and so on along the chain. Otherwise, when many nodes fail at once, most would be
+	// detected late.
 	roundNumber := d.count() / steps
 	for hops := 1; hops <= turnMax; hops++ {
 		p := d.peers.next(d.place, roundNumber, hops)
@@ -111,8 +114,8 @@ func (d *Detector) probe(node string, kind probeKind, out *Output) {
 func (d *Detector) try(p *probe, out *Output) {
 	quarter := d.scaled(d.cfg.Period / 4)
 
-	// Without a link, dial and ask the helpers, once: p.asked is negative until then. Up sends the first ping if the
-	// dial succeeds.
+	// Without a link, dial and ask the helpers, once: p.asked is negative until then. If the dial succeeds,
+	// [Detector.Up] calls try again, which then sends the first ping.
 	peer := d.peers.byNode[p.node]
 	if peer == nil || !peer.linked {
 		if p.asked < 0 {
@@ -128,9 +131,9 @@ func (d *Detector) try(p *probe, out *Output) {
 	// Schedule the next try. The helpers are asked only in the second and third quarters of a Period after the
 	// probe began, because later replies could miss its end.
 	switch {
-	case p.pings == 1:
+	case p.pings == 1: // repeat the first ping once its ack is overdue
 		p.due = d.now + d.timeout(peer)
-	case d.now < p.began+quarter:
+	case d.now < p.began+quarter: // the ping has been repeated, but it is too early for the helpers
 		p.due = p.began + quarter
 	default:
 		if d.now < p.began+3*quarter {
@@ -220,8 +223,9 @@ func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 	for i := 0; i < min(n, 8*helpersMax) && asked < helpersMax; i++ {
 		helper := d.peers.turns[(from+i)%n]
 		r, ok := d.recs.Get(helper.node)
+		canHelp := helper.linked && helper.node != p.node && ok && r.Status == Alive
 		switch {
-		case !helper.linked || helper.node == p.node || !ok || r.Status != Alive:
+		case !canHelp:
 		case r.Zone != "" && !slices.Contains(zones[:asked], r.Zone):
 			zones[asked] = r.Zone
 			send(helper.node)
@@ -284,7 +288,8 @@ func (d *Detector) probeOf(seq uint32) int {
 
 // handleAck completes a probe, with a direct ack or one that a helper has relayed.
 func (d *Detector) handleAck(from string, m *Ack, out *Output) {
-	// Any ack synchronizes the round clock, and shows that this member is not cut off.
+	// Any ack synchronizes the round clock. It also shows that this member is not cut off, so it restarts the time and the
+	// count of this member's own stalls since the last ack; see isolation.go.
 	d.align(m.Round)
 	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)
@@ -304,6 +309,7 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	switch peer := d.peers.byNode[p.node]; {
 	case peer == nil:
 	case from == p.node: // a direct ack
+		// End the series of probes that were answered only through helpers (astray), and of those that got no answer.
 		peer.astray, peer.failures = 0, 0
 		if p.seq == m.Seq { // the ack of a repeated ping would give a false round-trip time
 			d.measure(peer, d.now-p.began)

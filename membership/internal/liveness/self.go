@@ -61,9 +61,11 @@ func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 // learnOfSelf handles a gossiped record r that has this member's own ID. It ignores r unless r is newer than the
 // member's own record.
 //
-// Records of one ID are ordered by epoch, which counts the member's runs, and within a run by incarnation. The member
-// normally publishes a record that is newer still, so that the others discard r. It stores r instead if it no longer
-// claims the ID, and stored reports that.
+// Records of one ID are ordered first by epoch, which counts the member's runs. The process's UID comes next, then
+// whether the status is Left, and only then the incarnation; see [Rec.Newer].
+//
+// The member normally publishes a record that is newer still, so that the others discard r. It stores r instead if it
+// no longer claims the ID, and stored reports that.
 func (d *Detector) learnOfSelf(r *Rec, out *Output) (stored bool) {
 	if !r.Newer(d.self) {
 		return false
@@ -73,7 +75,8 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (stored bool) {
 		return d.storeIfNewer(r)
 	}
 
-	// The usual case is that r shows the current run of this process as suspect or down.
+	// The usual case is that r shows the current run of this process as suspect or down. A higher incarnation refutes
+	// such a record, but not one with the status Left.
 	sameProcess := r.UID == d.self.UID && r.Born == d.self.Born
 	accusesThisRun := sameProcess && r.Epoch == d.self.Epoch && r.Status != Left
 	if accusesThisRun {

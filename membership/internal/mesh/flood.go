@@ -22,13 +22,14 @@ const newcomerFor = linkDelayMax + 2
 // positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
 // copy along each of those circles.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
-	// A full mesh floods on every link to a member, and so does a node that lacks half of its neighbors.
+	// A full mesh floods on every link to a member, and so does a node that is linked to at most half of its neighbors.
+	// p.Member reports whether p is linked and has stated that it is in this ring. It is false for a nil p.
 	wanted, linked := m.countNeighbors()
 	if !m.around.sparse || 2*linked <= wanted {
 		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
 
-	// next holds the linked successors, up to the requested number.
+	// m.around.next lists the node's successors. next holds those that are linked, up to the requested number.
 	next := make([]string, 0, Circles)
 	for _, id := range m.around.next {
 		if p := m.peers.get(id); len(next) < successors && p.Member() {

@@ -75,7 +75,7 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 		return
 	}
 	m.peers.active.add(p)
-	p.since = now
+	p.since = now // linkChangeDue limits the delay of the link from this time
 
 	// A member without a record may have been forgotten and inserted again, so its link must earn trust anew.
 	if !m.replica.Seen(id) {
@@ -92,7 +92,7 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 			m.Welcome(id, 0, out)
 		}
 		return
-	case m.cameAfter(id):
+	case m.cameAfter(id): // this node is the one that joined later
 		p.openAt = now
 	default:
 		p.openAt = now.Add(m.cfg.Period + time.Duration(m.rng.Int64N(int64(m.cfg.Period))))
@@ -149,10 +149,13 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 	if !timer.Due(m.next, now) {
 		return
 	}
-	m.next = time.Time{}
-	m.invite(now, out) // also schedules links to nearby members that may not know yet that they are members
+	m.next = time.Time{} // the loop sets it to the time of the earliest change that is not due yet
+	m.invite(now, out)   // also schedules links to nearby members that may not know yet that they are members
+
+	// The loop needs a copy of the list, because drop may remove a peer from it.
 	for _, p := range slices.Clone(m.peers.active) {
-		// Only a scheduled link is waiting to be opened, and only a released one to be closed.
+		// A peer has one of four intents. A scheduled link is waiting to be opened, and a released link to be closed. The
+		// other two intents need no change.
 		if p.intent == idle || p.intent == held {
 			continue
 		}
@@ -167,7 +170,7 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 			m.next = timer.Earlier(m.next, at)
 		case !p.wanted():
 			m.drop(now, p, out)
-		case m.peers.opening < openingMax: // otherwise this resumes when a dial completes
+		case m.peers.opening < openingMax: // at the limit, the end of a dial makes m.next due again
 			m.keep(p, out)
 			if !p.Up() {
 				p.link = dialing
@@ -249,7 +252,8 @@ func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Outpu
 	}
 	m.watchForeign(id) // in a sparse mesh, nothing else would probe a member that seems to be in another ring
 
-	// A member whose first record shows it alive may be closer than a current neighbor.
+	// A sparse mesh chooses its neighbors among the members that have a record. So a member may replace a current neighbor
+	// when its first record arrives, unless that record shows it down.
 	isDown := c.New.Status >= liveness.Down
 	if c.Old == nil && !isDown && m.around.sparse {
 		m.consider(now, id, out)

@@ -156,21 +156,22 @@ func (t *Tracker) DialFailed(e transport.Event) {
 	}
 
 	// The first failure begins a series, and so does the first one after the member has restarted (a new epoch). The
-	// member is reported once, when the series has lasted long enough.
+	// member is reported once, when the series has lasted long enough. A suspect member is not reported, because it may
+	// have failed.
 	p, wait := t.pathToLocked(e.Node), unreachableAfter*t.cfg.Period
 	switch {
 	case p.failing.IsZero() || p.epoch != r.Epoch:
 		*p = path{via: p.via, failing: e.Time, epoch: r.Epoch}
 		t.redialWhileFailing(e.Node, e.Time, wait)
 	case !p.reported && r.Status == liveness.Alive && e.Time.Sub(p.failing) >= wait:
-		p.via, p.reported = "", true
+		p.via, p.reported = "", true // clear the relay, so that LinkUp reports even a new link through the same one
 		t.cfg.Report(Change{Time: e.Time, Node: e.Node, State: Unreachable, Addr: e.Addr, Why: e.Err.Error()})
 	}
 
 	// ErrRefused means here that the address accepted the connection, and closed it without an answer.
 	if errors.Is(e.Err, transport.ErrRefused) {
 		p.closed++
-		if p.closed == proxiedAfter {
+		if p.closed == proxiedAfter { // warn once in a series
 			t.cfg.Log.Warn("member's address accepts connections and closes them; a proxy there delays the detection of crashes",
 				"member", e.Node, "addr", e.Addr, "err", e.Err)
 		}

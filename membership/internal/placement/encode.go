@@ -125,7 +125,7 @@ func parseOp(data []byte, id string) (Op, error) {
 	// The reader remembers an error in r.bad, so one check at the end suffices. The arguments of uint are the valid
 	// range.
 	r := reader{rest: data}
-	op := Op{Reason: Reason(r.uint(1, uint64(Evicted)))}
+	op := Op{Reason: Reason(r.uint(uint64(Inserted), uint64(Evicted)))}
 	op.Kind = op.Reason.kind()
 	op.At = r.uint64()
 	if op.By = r.string(MaxIDLen); op.By == id {
@@ -141,6 +141,9 @@ func parseOp(data []byte, id string) (Op, error) {
 		op.Epoch = r.uint(0, math.MaxUint64)
 		op.Inc = uint32(r.uint(0, math.MaxUint32))
 	}
+
+	// An operation on the entry Config may lack settings. It then has no optional fields either, and ends here; see
+	// [Op.normal].
 	if id == Config && op.Kind == Present && len(r.rest) > 0 {
 		op.Settings = &Settings{
 			Weight: int(r.uint(0, math.MaxInt32)), Copies: int(r.uint(0, math.MaxInt32)),

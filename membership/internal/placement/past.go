@@ -109,10 +109,13 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 	case e.Len():
 		return e
 	}
+
+	// An author may have several operations in the entry. supersededBy needs the lowest dot of each author first, and the
+	// calls of Put below must be in the order of the counters.
 	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
 
-	// Write the kept operations again, on top of the operations that they have superseded. Put cannot fail, because
-	// the dots come from a valid entry.
+	// Write the kept operations again, on top of the operations that they have superseded. Put assigns the author's
+	// next counter, which reproduces each dot. It cannot fail, because the dots come from a valid entry.
 	superseded := e.supersededBy(kept, author)
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {

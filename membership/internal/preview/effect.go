@@ -44,17 +44,17 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
-		if s.Copies == 0 {
+		if s.Copies == 0 { // the store was never created
 			continue
 		}
 
-		// before is the store's part of the ring. x.within(before, ring) omits the changes to members outside that
-		// part.
+		// before is the store's part of the ring: its nodes before and after any handoff in progress, and the members that
+		// have reported on it. x.within(before, ring) omits the changes to members outside that part.
 		before, err := subring(ring, slices.Concat(s.Nodes, s.NextNodes, s.Runners))
 		if err != nil {
 			return e, err
 		}
-		if s.copies() > most {
+		if s.copies() > most { // s.copies is the replication factor after any handoff in progress
 			shown, rule, most = before, s.rule(), s.copies()
 		}
 		if err := e.addRemoval(x.within(before, ring), before, s, down); err != nil {
@@ -62,6 +62,7 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		}
 	}
 
+	// Describe the replicas. Copies returns the largest factor of the stores, or copies if no store has one.
 	delta, err := x.within(shown, ring).Delta(shown)
 	if err == nil {
 		e.Replicas, err = replicasOf(delta, Copies(copies, stores), rule, down)
@@ -99,9 +100,12 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 	if err != nil {
 		return err
 	}
+
+	// s.copies is the replication factor after any handoff in progress, which is what the remaining members must hold.
 	e.MissingNodes = max(e.MissingNodes, s.copies()-after.Len())
 
-	// Until a handoff in progress ends, the keys are on the store's old nodes, s.Nodes.
+	// Until a handoff in progress ends, the keys are on the store's old nodes, s.Nodes, with the old factor, s.Copies. If
+	// none of those nodes is still in the ring, x cannot remove a replica.
 	holders, err := subring(before, s.Nodes)
 	if err != nil || holders.Len() == 0 {
 		return err

@@ -37,7 +37,8 @@ func (r *Replica) Operations(c Changes) (ops []Operation, err error) {
 		known := r.Known(m.ID)
 		o := r.presentOp(known, m, placement.Updated)
 		_, old := known.Winner(r.Policy())
-		if !known.Present(r.Policy()) || old.Weight != o.Op.Weight || old.Addr != o.Op.Addr || old.Zone() != o.Op.Zone() {
+		differs := old.Weight != o.Op.Weight || old.Addr != o.Op.Addr || old.Zone() != o.Op.Zone()
+		if !known.Present(r.Policy()) || differs {
 			ops = append(ops, o)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// Announce appends the events of an entry that changed. was and is report whether its node was a member before and
-// after. old may be nil.
-func (r *Replica) Announce(old, cur *placement.Entry, was, is bool, out *effect.Output) {
+// Announce appends the events of an entry that has changed from old to cur. old may be nil. wasMember and isMember
+// report whether the entry's node was a member before the change, and is one after it.
+func (r *Replica) Announce(old, cur *placement.Entry, wasMember, isMember bool, out *effect.Output) {
 	_, op := cur.Winner(r.Policy())
 	e := effect.Event{Node: cur.Key(), By: op.By, Reason: op.Reason, Weight: op.Weight, Entry: cur}
 
@@ -21,11 +21,11 @@ func (r *Replica) Announce(old, cur *placement.Entry, was, is bool, out *effect.
 	}
 
 	switch {
-	case is && !was:
+	case isMember && !wasMember:
 		e.Kind = effect.Entered
-	case was && !is:
+	case wasMember && !isMember:
 		e.Kind = effect.Exited
-	case is:
+	case isMember:
 		// The node stays a member, so only a new weight is an event.
 		if old == nil {
 			return

@@ -69,12 +69,14 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 		// epoch loses to a concurrent one.
 		known := placement.Merge(o.Known, r.Epoch.Tomb(o.ID))
 		if placement.IsNode(o.ID) {
-			o.Op = o.Op.Superseding(known) // records the operation's causal past
+			// Record what the operation supersedes, so that [placement.Entry.Only] can separate it from concurrent ones.
+			o.Op = o.Op.Superseding(known)
 		}
 		entries[i] = r.Author.Write(now, known, o.ID, o.Op)
 	}
 
-	// An entry can be unauthorized although this node has signed it, if an operator has used the maximum timestamp.
+	// An entry can be unauthorized although this node has signed it. Only a later operation may supersede an operator's,
+	// and none is later if the operator has used the maximum timestamp.
 	for _, e := range entries {
 		if !r.Authorized(e) {
 			return nil, fmt.Errorf("other members would reject the change as unauthorized: %w", effect.ErrUnsigned)

@@ -107,9 +107,9 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	wasOnlyNode := m.isOnlyNode(now) // read first, because this attempt may change the answer
 	m.release(a)
 
-	// The first search, which begins when the node starts, ends early once no seed can still answer. checkSeeds decides
-	// that by m.tried: an address that is being dialed or is queued prolongs the search, unless an attempt at it has
-	// ended since a member was reached.
+	// The first search, which begins when the node starts, ends early once no seed can still answer. checkSeeds
+	// therefore waits for each address that is being dialed or is queued, unless the address is in m.tried. An attempt
+	// counts as a try only if it ends after the node has reached a member.
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
@@ -119,6 +119,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 
 	// A node that is out of its ring may refer the caller to another address. An address without a seed came from such
 	// a referral. Its own referral is not followed, so that referrals cannot form a loop.
+	//
+	// a.at is the machine's state for the attempt's address. The rest of this function applies only to a seed's address.
 	if a.at.seed == nil {
 		return
 	}
@@ -142,6 +144,7 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	// listed, which means that the latest lookup of its seed has returned it.
 	alias := o.Self && a.Addr != m.cfg.Addr
 	if o.Err == nil && o.Rec != nil {
+		// The address has led to a member. nextQueued dials the address less often while that member is live.
 		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}
 		alias = o.Rec.Addr != a.Addr
 	}

@@ -81,11 +81,12 @@ func (s *seeker) logResult(ctx context.Context, r seedResult) {
 		s.log.Warn("seed rejected this node", "err", err)
 	case err != nil:
 		level := slog.LevelInfo
-		if r.id == "" && !alone && s.Reached() {
+		noHandshake := r.id == ""
+		if noHandshake && !alone && s.Reached() {
 			level = slog.LevelDebug // a dead seed is routine once the node has joined
 		}
 		s.log.Log(ctx, level, "failed to join through seed", "err", err)
-	case !alone:
+	case !alone: // a node that is still standalone has not joined, even if the attempt had no error
 		s.log.Info("joined through seed", "addr", r.Addr)
 	}
 }
@@ -96,7 +97,9 @@ func (s *seeker) trackRejection(r seedResult, alone bool) bool {
 	// Any outcome other than these three kinds of rejection ends the address's series.
 	inHandshake := errors.Is(r.err, transport.ErrRefused) || errors.As(r.err, new(*transport.StatusError))
 	inMeeting := errors.Is(r.err, effect.ErrOtherRing) || errors.Is(r.err, effect.ErrFull) || errors.Is(r.err, effect.ErrOut)
-	separate := errors.Is(r.err, effect.ErrRemoved) && !alone // two clusters may serve the same keys
+
+	// A removal counts only if this node is in a ring. The seed's cluster and this node's may then serve the same keys.
+	separate := errors.Is(r.err, effect.ErrRemoved) && !alone
 	if !inHandshake && !inMeeting && !separate {
 		delete(s.rejected, r.Addr)
 		return false

@@ -179,8 +179,10 @@ func (s *Store) load() (Found, error) {
 		files[i] = c
 	}
 
-	// Use the valid file with the higher sequence number.
-	if files[0].err != nil || files[1].err == nil && files[1].seq > files[0].seq {
+	// Use the valid file with the higher sequence number. If neither file exists, s.at becomes 1, so that the first Save
+	// writes the first file.
+	secondIsNewer := files[1].err == nil && files[1].seq > files[0].seq
+	if files[0].err != nil || secondIsNewer {
 		s.at = 1
 	}
 	best, other := files[s.at], files[1-s.at]
