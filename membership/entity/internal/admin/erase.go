@@ -58,15 +58,18 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 	}
 
 	// Instances that this request cannot reach may still hold the key's rows or its state. A recall, which they read
-	// from the store, makes them give up both.
+	// from the store, makes them give up both. A key without data needs no recall.
 	if err == nil && hadData {
 		err = h.recall(ctx)
 	}
 	return count, err
 }
 
-// eraseRecord replaces old, the last state of a key, by a record that has only the given alarms. It also deletes the
-// document that Kind.Document has derived from the state. States is 1 if the key had a state, and otherwise 0.
+// eraseRecord deletes old, the last state of a key, and the document that Kind.Document has derived from it. The key
+// gets the given alarms. It keeps its request IDs and its receipts, without their replies, and the occurrences of its
+// alarms. In store mode, eraseRecord writes nothing for a key that was never stored.
+//
+// The result states is 1 if the key had a state, and otherwise 0.
 func (h *Host) eraseRecord(ctx context.Context, c commit.Committer, key string, old commit.Snapshot, alarms []store.AlarmTime) (states int, _ error) {
 	record, err := h.States.committed(ctx, key, "")
 	neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name

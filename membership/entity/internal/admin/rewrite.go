@@ -87,10 +87,11 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 		return Schema{}, true, fmt.Errorf("%w: a replica of the kind has not joined the ring", transport.ErrTimeout)
 	}
 
-	var source string // the host that has reported shared
-	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) {
+	var source string                                      // the host that has reported shared
+	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) { // sorted, so that an error names the same hosts each time
 		r, err := Client{g.cluster.Kernel(), id}.Do(ctx, SchemaEvent, q)
-		if again, err := classify(id, r, err, false); err != nil {
+		const atMostOnce = false // the request only reads, so it may be repeated
+		if again, err := classify(id, r, err, atMostOnce); err != nil {
 			return Schema{}, again, err
 		}
 		// A host with the earlier schema could write a key in the old form after the rewrite has passed it.

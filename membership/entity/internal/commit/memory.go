@@ -165,6 +165,9 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 		// from before its first send. An export that reads the key after beginSend has to wait for the lock, and so
 		// finds the new state.
 		s := c.mode.Journals.beginSend(c.key, r.Messages, c.recordLocked)
+
+		// A delivery gets a higher limit on queued messages. It frees its own place only by committing, so a full outbox
+		// would otherwise deadlock.
 		err := c.mode.Send(r.Messages, r.Delivery)
 		c.mode.Journals.endSend(s, nil) // nil: in memory, the outcome of a send is never in doubt
 		if err != nil {

@@ -62,7 +62,10 @@ func (a leaseAdapter) Measure(ctx context.Context, kind string) (store.Backlog, 
 }
 
 // Change applies changes through a store that has no status columns. A row's status is then encoded in a mark, which is
-// the microseconds of its Due. An exact Due, which is never in the future, becomes the present.
+// the microseconds of its Due.
+//
+// Such a store can set a Due only as a delay from its present time, so Change drops the field store.Change.Due. That
+// exact time is never in the future, and the row becomes due at once instead.
 func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	plain := make([]store.QueueChange, len(changes))
 	for i, c := range changes {
@@ -83,7 +86,7 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 		byID[c.ID] = c
 	}
 	for _, row := range rows {
-		c, named := byID[row.ID]
+		c, named := byID[row.ID] // named is false if the change has identified an alarm by its kind and key
 		if c.Status == store.StatusBlocked && !row.IsAlarm() {
 			a.recorder.noteBlocked(row.Message, c.Error)
 		}

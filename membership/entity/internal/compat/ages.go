@@ -22,7 +22,7 @@ const (
 // for an operator, and lowers the ages to those of the rows that are really late. The ages stay upper bounds if the
 // parked rows are many or large, or if the queue cannot list its rows.
 func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string, b store.Backlog) (store.Backlog, error) {
-	if b.Messages+b.LateAlarms == 0 { // an idle kind makes no further statement
+	if b.Messages+b.LateAlarms == 0 { // an idle kind has no parked rows, so save the query
 		return b, nil
 	}
 	rows, err := listParked(ctx, l, kind)
@@ -47,6 +47,8 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 	if b.Messages+b.LateAlarms > 0 && mayMislead && affordable {
 		b = lowerAges(ctx, q, l, kind, b)
 	}
+
+	// If only parked rows were counted, the store's age is that of a parked row.
 	if b.Messages == 0 {
 		b.OldestMessage = 0
 	}
@@ -98,6 +100,8 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 			return b // the store has measured these ages by its own clock
 		}
 
+		// A listing that is shorter than its limit has all rows. oldestListed returns an exact age if it can tell that
+		// no unlisted row has a greater one, and otherwise an upper bound.
 		complete := len(oldest) < limit
 		allMessagesListed := complete || b.Messages == 0
 		allAlarmsListed := complete || b.LateAlarms == 0

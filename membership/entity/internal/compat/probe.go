@@ -27,8 +27,8 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 	for try := 1; ; try++ {
 		marks, err := probeLeases(ctx, store.Limited(b), l)
 
-		// Only ErrStore justifies trying until the deadline. Any other error may mean that the store rejects the check,
-		// and then more than minTries attempts would only delay the start.
+		// Try until the deadline only if some attempt has failed with ErrStore. Any other error may mean that the store
+		// rejects the check, and then more than minTries attempts would only delay the start.
 		unavailable = unavailable || errors.Is(err, protocol.ErrStore)
 		mayRecover := unavailable && time.Now().Before(deadline)
 		switch {
@@ -41,7 +41,7 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 		}
 		select {
 		case <-time.After(firstPause << min(try, minTries)):
-		case <-ctx.Done():
+		case <-ctx.Done(): // the switch returns after the next attempt
 		}
 	}
 }

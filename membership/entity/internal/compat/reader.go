@@ -48,11 +48,15 @@ func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
 		return loaded, nil
 	}
 
-	// Perhaps only Fetch decodes the bytes. A host with handlers may have created the key between the two reads,
-	// or imported it from memory without metadata.
+	// Load has returned bytes that are no state, so perhaps only the wrapper's Fetch decodes them. A host with handlers
+	// may have created the key between the two reads, or imported it from memory without metadata. Fetch again, and use
+	// the result if it is a valid state, and no older than the record that Load has returned.
 	fetched, err = r.Backend.Fetch(ctx, key)
-	if err != nil || fetched.Version >= loaded.Version && isState(fetched.State) {
+	if err != nil {
 		return fetched, err
+	}
+	if fetched.Version >= loaded.Version && isState(fetched.State) {
+		return fetched, nil
 	}
 	return loaded, nil
 }

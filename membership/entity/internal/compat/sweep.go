@@ -114,7 +114,7 @@ func (s *sweep) readAgain() {
 
 // offer offers the kept rows key by key, in round-robin order, and counts those that the host has taken or
 // ignored. A key that is full moves to the back, so its backlog delays no other key. If the host is full,
-// the key stays in front, and gets the next free slot.
+// the key stays in front, and gets the next free slot. The result contended reports that case.
 func (s *sweep) offer(d queue.Demand) (taken int, contended bool) {
 	for range len(s.turns) {
 		if taken >= d.Limit {
@@ -178,7 +178,7 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	due, upcoming := queue.SplitAt(rows, now)
 	p.rows += len(due)
 	for _, row := range due {
-		if !share.Has(row.Key) || !s.keep(row) {
+		if !share.Has(row.Key) || !s.keep(row) { // another host owns the key, or the key has enough headers
 			p.skip(row.Key, 1)
 		}
 	}

@@ -152,7 +152,8 @@ func (m *Meta) Trim(now time.Time) {
 	m.ExpireRequests(now)
 	size := 0
 	m.sessions = slices.DeleteFunc(m.sessions, func(s session) bool {
-		// A session from the future was written by a host whose clock is wrong.
+		// Also drop a session that lies sessionTTL in the future. A host with a wrong clock has written it, and it would
+		// otherwise stay far too long.
 		if now.Sub(time.UnixMicro(s.Written)).Abs() >= sessionTTL {
 			m.expired = max(m.expired, s.Began)
 			return true

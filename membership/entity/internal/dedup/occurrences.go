@@ -94,7 +94,8 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 		}
 	}
 
-	// A canceled or moved alarm may have had attempts, which have used its ID. Its time then counts as fired.
+	// A canceled or moved alarm may have had attempts, which have used its ID. Its time then counts as fired. Assume so
+	// for an overdue alarm, unless it has only waited behind another alarm, whose run is the cause.
 	for i, alarm := range before {
 		overdue := alarm.At <= now
 		postponed := alarm.NotBefore != 0            // by its own handler, which has therefore run
