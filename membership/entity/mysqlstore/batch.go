@@ -12,6 +12,9 @@ import (
 
 // A ref identifies a row. Its home is the ID of the key that the row belongs to, which selects the row's shard.
 
+// noUpsert is the suffix of a plain INSERT, which fails if a row exists.
+const noUpsert = ""
+
 // A batch is the transaction of some writes to one shard. It first locks their rows, and omits each write
 // that has a conflict or would have to wait. It then writes each table with a few statements.
 type batch struct {
@@ -44,6 +47,7 @@ func (b *batch) apply() error {
 		return err
 	}
 
+	// Read the time of the shard's server. All writes are on that shard, so any of their IDs selects it.
 	var now int64
 	if slices.ContainsFunc(b.writes, needsTime) {
 		var err error
@@ -74,7 +78,7 @@ func needsTime(w *sqlbase.Write) bool {
 // those whose row another transaction has locked.
 func (b *batch) lockStates() error {
 	// Lock the rows that should exist. The map has their versions, by ID.
-	var expected, others []ref
+	var expected []ref
 	for _, w := range b.writes {
 		if w.Old > 0 {
 			expected = append(expected, stateRef(w.ID[:]))
@@ -85,15 +89,20 @@ func (b *batch) lockStates() error {
 		return err
 	}
 
-	// SKIP LOCKED omits a locked row as it does a missing one. A read without a lock tells them apart.
+	// A replica may lack a row, which must not look like a conflict. findMap detects a replica only if it finds a row, so
+	// an empty result needs a check of its own.
+	if len(locked) == 0 {
+		if err := b.checkPrimary(); err != nil {
+			return err
+		}
+	}
+
+	// SKIP LOCKED omits a locked row as it does a missing one. A read without a lock tells them apart. It also covers the
+	// rows that should not exist yet.
+	var others []ref
 	for _, w := range b.writes {
 		if locked[string(w.ID[:])] == 0 {
 			others = append(others, stateRef(w.ID[:]))
-		}
-	}
-	if len(locked) == 0 { // a replica's missing row must not look like a conflict
-		if err := b.checkPrimary(); err != nil {
-			return err
 		}
 	}
 	unlocked, err := b.conn.findMap[uint64](statesTable, `version`, others, noLock)
@@ -101,6 +110,8 @@ func (b *batch) lockStates() error {
 		return err
 	}
 
+	// A row is in at most one of the two maps, and a missing row has version 0. A write that is dropped without an error
+	// counts as a conflict.
 	var kept []*sqlbase.Write
 	for _, w := range b.writes {
 		lockedVersion := locked[string(w.ID[:])]
@@ -192,18 +203,20 @@ func (b *batch) writeStates(now int64) error {
 	for _, w := range b.writes {
 		w.Version = w.Old + 1
 
-		// A purge forgets the version of a deleted key, so a new row starts at the current time instead of 1. A write
-		// by Swap, which serves the kinds without handlers, still starts at 1, and leaves the metadata as it is.
+		// A purge removes the row of a deleted key, with its version. If a new row started at 1 again, an outdated
+		// version could match it, so it starts at the current time instead. A write by Swap, which serves the kinds
+		// without handlers, still starts at 1, and leaves the metadata as it is.
 		if w.Old == 0 && !w.Swap {
 			w.Version = uint64(max(1, now))
 		}
 		r := entity.StoredRecord{Kind: w.Kind, Key: w.Key, State: w.State, Meta: w.Meta, Version: w.Version}
-		if len(w.State) == 0 && !w.Swap {
+		if len(w.State) == 0 && !w.Swap { // a commit with an empty state deletes the key
 			r.Deleted = time.UnixMicro(now)
 		}
 		switch row := stateValues(w.ID[:], &r); {
 		case w.OmitRecord:
-			// The write changes only the queue. lockStates has found no row, so this write precedes any that creates one.
+			// The write changes only the queue, and expects the key to have no row, which lockStates has confirmed. If
+			// another transaction creates the row meanwhile, this write counts as the earlier of the two.
 		case w.Old == 0:
 			created = append(created, row)
 		case w.Swap:
@@ -224,7 +237,6 @@ func (b *batch) writeStates(now int64) error {
 
 // createStates inserts new rows without an upsert, so that a concurrent creation fails instead of being overwritten.
 func (b *batch) createStates(rows [][]any) error {
-	const noUpsert = ""
 	err := b.insert(statesTable, rows, noUpsert)
 	if number(err) == duplicateEntry {
 		return errRaced
@@ -235,7 +247,8 @@ func (b *batch) createStates(rows [][]any) error {
 	return err
 }
 
-// writeDocuments writes the documents. If the table rejects any, it records them in b.rejected.
+// writeDocuments writes the documents. If the table rejects any, it records them in b.rejected, and returns an error that
+// wraps entity.ErrDocument.
 func (b *batch) writeDocuments() error {
 	var documents []document
 	for _, w := range b.writes {
@@ -247,7 +260,10 @@ func (b *batch) writeDocuments() error {
 	if !errors.Is(err, entity.ErrDocument) {
 		return err
 	}
-	// Only the statement was rolled back, so single ones can find the culprits before the transaction ends.
+
+	// The error does not tell which document was rejected. The server has rolled back only the failed statement, so write
+	// the documents one at a time to find out. These writes do not last, because the caller rolls the transaction back.
+	// The statements that succeeded may have made b.documents outdated, so replaceDocuments looks for each row again.
 	b.rejected = make(map[string]bool)
 	for _, d := range documents {
 		single := b.replaceDocuments([]document{d})
@@ -257,7 +273,11 @@ func (b *batch) writeDocuments() error {
 			return single
 		}
 	}
-	if len(b.rejected) == 0 { // each passes in this order, but the caller needs a suspect to split the batch
+
+	// Each document may have passed, because the order has changed. For example, a foreign key may require a new document
+	// before a replaced one, whereas setDocuments writes the new documents last. The caller repeats the rejected writes
+	// alone and the others together, so name any one, or the same batch would fail again.
+	if len(b.rejected) == 0 {
 		b.rejected[documents[0].id] = true
 	}
 	return err
@@ -267,11 +287,12 @@ func (b *batch) writeDocuments() error {
 func (b *batch) writeQueue(now int64) error {
 	var removed []ref
 	var alarms, sent [][]any
+	const noAttempts = 0
 	for _, w := range b.writes {
 		removed = append(removed, consumed(w)...)
 		for _, m := range w.Send {
 			created, due := sqlbase.SentTimes(&m, now)
-			sent = append(sent, queueValues(queueRef(&m), &m, 0, created, due))
+			sent = append(sent, queueValues(queueRef(&m), &m, noAttempts, created, due))
 		}
 		if !w.SetAlarm {
 			continue
@@ -279,8 +300,8 @@ func (b *batch) writeQueue(now int64) error {
 		switch alarm := alarmRef(string(w.ID[:])); {
 		case !w.Alarm.IsZero():
 			at := sqlbase.AlarmTime(w.Alarm).UnixMicro()
-			alarms = append(alarms, queueValues(alarm, &entity.Message{Kind: w.Kind, Key: w.Key}, 0, at, at))
-		case b.queued.has(alarm):
+			alarms = append(alarms, queueValues(alarm, &entity.Message{Kind: w.Kind, Key: w.Key}, noAttempts, at, at))
+		case b.queued.has(alarm): // deleting a missing row could lock the gap around it
 			removed = append(removed, alarm)
 		}
 	}
@@ -291,5 +312,5 @@ func (b *batch) writeQueue(now int64) error {
 	if err := b.insert(queueTable, alarms, queueTable.replace); err != nil {
 		return err
 	}
-	return b.insert(queueTable, sent, "")
+	return b.insert(queueTable, sent, noUpsert)
 }

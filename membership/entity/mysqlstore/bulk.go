@@ -107,7 +107,9 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	if err := c.replaceDocuments(documents); err != nil {
 		return err
 	}
-	// Delete and insert the queued rows, because Vitess allows no upsert to change a row's receiver.
+
+	// Delete the queued rows that have these IDs, and insert the new ones. An upsert could give a row another receiver,
+	// which selects the row's shard, and Vitess does not allow that.
 	replaced, err := c.locate(ids...)
 	if err != nil {
 		return err
@@ -115,7 +117,7 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	if _, err := drop(c, replaced); err != nil {
 		return err
 	}
-	return c.insert(queueTable, queue, "")
+	return c.insert(queueTable, queue, noUpsert)
 }
 
 // DeleteRows implements [entity.BulkStore]. It uses one transaction for each shard.

@@ -76,7 +76,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 		err = c.insert(docsTable, replaced, docsTable.replace)
 	}
 	if err == nil {
-		err = c.insert(docsTable, created, "")
+		err = c.insert(docsTable, created, noUpsert)
 	}
 	if badRow(err) {
 		return sqlbase.Rejected(err)

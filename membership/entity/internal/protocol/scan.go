@@ -41,6 +41,8 @@ func ReadScan(in *bufio.Reader, visit Visitor) error {
 		case n == ScanEnd:
 			return nil
 		case n > membership.MinBodyMax+BatchBytes:
+			// A batch ends with the state that reaches BatchBytes, and one state is smaller than MinBodyMax. Without
+			// this check, a corrupt length could cause a huge allocation.
 			return fmt.Errorf("invalid batch of %d bytes", n)
 		}
 
@@ -53,6 +55,7 @@ func ReadScan(in *bufio.Reader, visit Visitor) error {
 			return err
 		}
 		for _, s := range b.States {
+			// An entry without data is a deleted key, which a scan omits.
 			if s.Data != "" && !visit(s.Key, []byte(s.Data)) {
 				return ErrScanStopped
 			}

@@ -37,10 +37,14 @@ func conflictPause(n int, work time.Duration) time.Duration {
 func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict) // how long the handler ran before its commit failed
-	if work >= protocol.SlowUpdate {    // a slow call has had its turn, and now lets the key's other calls go first
+
+	// The calls of a key wait in line while a separated instance holds the key; see awaitHold. A slow call has had its
+	// turn, so it leaves that line, and lets the other calls go first from now on.
+	if work >= protocol.SlowUpdate {
 		c.slow = true
 		c.yieldPlace()
 	}
+
 	pause := conflictPause(c.conflicts, work)
 	if pause == 0 {
 		return true
@@ -49,7 +53,7 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	// The pause must leave time for another run, with a margin of a quarter plus minReserve.
 	deadline, bounded := ctx.Deadline()
 	if !bounded {
-		deadline = c.cutoff // set after the first failure
+		deadline = c.cutoff // the call's own time limit, which expired has set after the first failure
 	}
 	spare := time.Until(deadline) - work - work/4 - minReserve
 	if spare <= 0 {

@@ -441,8 +441,10 @@ func (b *Batcher) take() []*Write {
 		w := e.Value.(*Write)
 		e = e.Next() // before w is removed
 
-		// A batch has no key twice. The skipped write keeps its place for a later batch.
-		if keys[w.ID] || w.alone && len(batch) > 0 {
+		// A batch has no key twice, and a write that is marked alone joins no other. A skipped write keeps its place in
+		// the queue for a later batch.
+		needsOwnBatch := w.alone && len(batch) > 0
+		if keys[w.ID] || needsOwnBatch {
 			continue
 		}
 		b.removeLocked(w)

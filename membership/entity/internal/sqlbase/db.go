@@ -114,9 +114,9 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 		switch {
 		case !noEffect: // it may have committed, and a repetition would then look like a conflict
 			w.Err = err
-		case unusable && w.Attempts == 0: // a new connection may reach the primary
+		case unusable && w.Attempts == 0: // another connection may work, or reach the primary after a failover
 			w.Repeat(err, together)
-		case unusable:
+		case unusable: // the write has already been repeated, so its caller learns of the fault
 			w.Err = NoEffect(err)
 		case db.classes.Transient(err):
 			collidesOften := w.Attempts >= 2 // alone, in a smaller transaction, it is less likely to collide again

@@ -27,11 +27,14 @@ func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]
 	// lists enough rows to get past the ones already tried.
 	tried := make(map[string]bool)
 	for {
-		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: min(limit, math.MaxInt/2) + len(tried)})
+		listed := min(limit, math.MaxInt/2) + len(tried) // the cap keeps the sum from overflowing
+		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: listed})
 		if err != nil {
 			return nil, err
 		}
 		rows = slices.DeleteFunc(rows, func(e entity.QueueEntry) bool { return tried[e.ID] })
+
+		// Claim up to limit rows, or fewer if their bodies reach PageBytes.
 		var changes []entity.QueueChange
 		for _, e := range Prefix(rows, limit, PageBytes, func(e entity.QueueEntry) int { return e.Size }) {
 			tried[e.ID] = true
@@ -44,6 +47,7 @@ func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]
 			return nil, nil
 		}
 
+		// Another round follows only if every row was skipped. MaxCount ends the search in a long queue of locked rows.
 		claimed, err := s.Reschedule(ctx, changes)
 		if err != nil || len(claimed) > 0 || len(tried) >= MaxCount {
 			return claimed, err

@@ -405,7 +405,8 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 		return
 	}
 
-	// The check may take two round trips, so a slow server must first raise the limit.
+	// Check may take two round trips, which could exceed its time limit on a slow server. So first measure a ping, which
+	// raises SilenceLimit in that case. After an error, measure has discarded the connection.
 	if err := p.measure(context.Background(), conn, 2*p.SilenceLimit()); err != nil {
 		return
 	}

@@ -165,6 +165,7 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 
 	select {
 	case <-done:
+		// An error after the end of ctx may only come from the cancellation above, so it is reported as a missing reply.
 		if err == nil || ctx.Err() == nil {
 			return result, err
 		}

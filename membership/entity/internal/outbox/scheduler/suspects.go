@@ -114,7 +114,7 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 
 	c := s.postponeChange(header)
 	switch {
-	case expired && header.Crashes+1 >= store.MaxCrashes:
+	case expired && header.Crashes+1 >= store.MaxCrashes: // the row counts as the culprit, whose handler causes the crashes
 		c.Status, c.Crashes = store.StatusParked, store.MaxCrashes
 		c.SetError, c.Error = true, policy.CrashedText
 	case expired: // it may only have run at the same time as the culprit, so its attempt is refunded
@@ -164,8 +164,9 @@ func (s *Scheduler) takeSuspects() {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
 
-	// A suspect with few crashes resumes like any row. The others are paced, which means that only a few run at once.
-	// They wait while a lineup runs, which is a binary search for the row that causes the crashes.
+	// A suspect of one crash resumes like any row. A suspect of more is paced, which means that only a few run at once.
+	// The paced suspects wait while a lineup runs, which is a binary search for the row that causes the crashes. They
+	// also wait once one of them has found no room, so that they start in order.
 	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) { // it has started, or its key has moved
@@ -182,7 +183,7 @@ func (s *Scheduler) takeSuspects() {
 			pacedWait = s.startSuspectLocked(&b, row, limit) == queue.HostFull
 		}
 	}
-	if len(all.waiting) == 0 {
+	if len(all.waiting) == 0 { // order still lists the rows that have started, which later calls need not examine
 		all.order = nil
 	}
 }

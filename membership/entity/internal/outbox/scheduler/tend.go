@@ -87,12 +87,15 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 
 	s.forgetUnusedLanesLocked()
 
-	// A lease is renewed after half of its term. A new message that its sender has passed on directly has no lease, and
-	// gets one if it has not finished soon.
+	// A lease is renewed after half of its term.
 	for _, t := range s.tasks {
 		due := t.lease.expires.Sub(now) <= term/2
-		if t.lease.expires.IsZero() { // it has no lease
-			due = (t.started() || heads[t.lane] == t) && now.Sub(t.added) >= unleasedTime
+
+		// A message from a notice has no lease. It gets one shortly before its row is due, if it has started or is the
+		// next of its key. For the messages that wait behind it, see trimLocked.
+		if t.lease.expires.IsZero() {
+			startedOrNext := t.started() || heads[t.lane] == t
+			due = startedOrNext && now.Sub(t.added) >= unleasedTime
 		}
 		if due {
 			renewals = append(renewals, renewal{t, t.lease})
