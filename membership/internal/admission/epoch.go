@@ -64,13 +64,17 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		// Two members have collected at once, so the two epochs have the same parent. The greater epoch ID wins.
 		return rule("sibling", Switch)
 	case f.overtaken(in):
-		// The invitation is outdated: its sender has since changed to this node's ring. Dropping the tables could not
-		// be undone, and the sender would repeat an invitation that was current.
+		// The invitation seems outdated: the sender's last Hello shows it in this node's epoch, so it has changed sides
+		// since. The cases below would drop this node's tables, which cannot be undone. Ignoring the invitation is safe,
+		// because the sender repeats it if it is current after all.
 		return rule("overtaken", Ignore)
 	case f.merelyMerged(in):
-		// In this case and the following ones, the tables may hold operations whose tombstones have been deleted.
-		// This node has not missed those collections itself, but its ring has merged with nodes that have. It keeps
-		// the operations that the collections cannot have outdated, and stays a member.
+		// In this case and the following ones, the tables may hold operations whose tombstones the sender's ring has
+		// deleted. Merging those operations would bring former members back.
+		//
+		// Here the node has not missed any collection itself. It comes from another ring, which has merged with an
+		// outdated copy of the sender's. It keeps the operations that the collections cannot have outdated, and stays a
+		// member.
 		return rule("merged-with-outdated", Salvage)
 	case in.Peer.Present(f.Policy) && !f.readmits(in.Peer):
 		// The node has stayed a member, but its tables may be outdated. It drops them, except for the entries that are
