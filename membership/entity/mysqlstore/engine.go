@@ -71,6 +71,8 @@ func serverDialect(s settings) dialect {
 		restore += fmt.Sprintf(`%[1]s = @clusterluck_%[1]s, `, name)
 		forget += fmt.Sprintf(`, @clusterluck_%s = NULL`, name)
 	}
+
+	// Turning autocommit off starts the transaction, so the same statement replaces BEGIN.
 	begin := `SET ` + save + `SESSION ` + isolation + ` = 'READ-COMMITTED', wait_timeout = %d, ` + lockTimeouts + `, autocommit = 0`
 
 	bound := boundMySQL
@@ -149,10 +151,11 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 	ranges := []idRange{allIDs()}
 	mode, err := sqlbase.QueryOne(ctx, pool, sqlbase.ScanValue[string], `SELECT @@transaction_mode`)
 	switch {
-	case err == nil:
-		e.dialect, e.keyspace = vitessDialect(mode), strings.TrimSuffix(database.String, "@primary")
+	case err == nil: // Vitess, where the database is a keyspace and an optional tablet type
+		e.dialect = vitessDialect(mode)
+		e.keyspace = strings.TrimSuffix(database.String, "@primary")
 		ranges, err = readRanges(ctx, pool, e.keyspace)
-	case number(err) == unknownVariable:
+	case number(err) == unknownVariable: // a single server, whose one range has all IDs
 		e.dialect, err = serverDialect(s), nil
 	}
 	if err != nil {

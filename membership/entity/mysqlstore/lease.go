@@ -87,10 +87,14 @@ func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([
 
 // reschedule applies the changes to the rows that still match them, and returns those rows. It skips locked rows.
 func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.QueueChange) ([]entity.Message, error) {
-	rows, err := sh.read(ctx, func(c conn) ([]queued, error) { return c.locate(slices.Sorted(maps.Keys(changes))...) })
-	// Locking a row that another host has leased would delay that host's commit.
+	// First read which of the rows this shard holds, without locking them.
+	ids := slices.Sorted(maps.Keys(changes))
+	rows, err := sh.read(ctx, func(c conn) ([]queued, error) { return c.locate(ids...) })
+
+	// Omit the rows whose attempts or due time differ from what their change expects. Another host may have leased such
+	// a row, and locking it would delay that host's commit.
 	rows = slices.DeleteFunc(rows, func(q queued) bool { return !sqlbase.Applies(changes[q.ID], &q.Message) })
-	if len(rows) == 0 {
+	if len(rows) == 0 { // no row matches, or the read has failed
 		return nil, err
 	}
 
@@ -108,6 +112,8 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 		}
 		return true
 	}
+
+	// In one transaction, lock the rows, and store the values that apply gives them.
 	return sh.change(ctx, func(c conn) ([]entity.Message, error) {
 		moved, err := c.moveRows(rows, skipLocked, apply)
 		if err != nil {

@@ -15,7 +15,8 @@ import (
 const streakGap = 20 * time.Millisecond
 
 // sendLone tries to write existing states with one statement outside a transaction, which saves four
-// round trips. It reports whether that has settled the writes. Otherwise it has had no effect.
+// round trips. It returns true if it has recorded the outcome of each write, which may be a failure. If it returns
+// false, it has changed nothing, and the caller must send the writes in a transaction.
 func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) bool {
 	c := sh.conn(context.Background(), session)
 	if !c.loneWrites || !fitOneStatement(writes) {
@@ -23,7 +24,7 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	}
 
 	statement, args := sh.loneStatement(writes)
-	var changed int // a row that matches always changes
+	var changed int // the count of matching rows, because the statement increments the version of each
 	err := session.Run(c.ctx, func() (err error) {
 		changed, err = c.exec(c.bound(statement), args...) // bound limits the statement's wait for locks
 		return err
@@ -37,7 +38,9 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 			w.Version = w.Old + 1
 		}
 	case err == nil && changed == 0:
-		return false // a transaction tells a conflict from a lock or a replica
+		// A version may differ, a row may be locked, or the server may be a replica. The count does not tell which, so
+		// leave the writes to a transaction.
+		return false
 	case err == nil:
 		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), sqlbase.MayHaveCommitted)
 	default:

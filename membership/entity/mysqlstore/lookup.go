@@ -36,7 +36,8 @@ func (l lookup) Many(ctx context.Context, s *sqlbase.Session, ids []byte) ([]sql
 	return l.shard.conn(ctx, s).lookUp(l.many, ids)
 }
 
-// lookUp returns a result for each of the concatenated IDs.
+// lookUp returns a result for each of the concatenated IDs. An ID without a row gets the zero result. The argument
+// columns has the three SQL expressions that [lookup] describes.
 func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 	// An ID may occur several times, but its row is returned once.
 	var args []any
@@ -47,6 +48,9 @@ func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 	}
 
 	results := make([]sqlbase.ReadResult, len(args))
+
+	// The dialect's c.lookup names the table, and precedes the condition. On a single server it is an outer join, which
+	// yields one row of NULLs if no ID has a row. That row fills no result, but still reveals a replica.
 	_, err := c.query(func(rows *sql.Rows, _ *struct{}) error {
 		var id, state, meta sql.RawBytes
 		var version sql.NullInt64

@@ -69,30 +69,36 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 
 // migrate applies a file until every shard has its objects.
 func (s *Store) migrate(ctx context.Context, file string) error {
-	var last error
+	var lastErr error // the result of the latest attempt
 	for try := 0; ; try++ {
 		if done, err := s.has(ctx, file); done || err != nil {
 			return err
 		}
 		if try == alterTries {
-			return last
+			return lastErr
 		}
 
 		if try > 0 {
 			if err := sqlbase.Sleep(ctx, alterPause); err != nil {
-				return fmt.Errorf("%w: %w", err, last)
+				return fmt.Errorf("%w: %w", err, lastErr)
 			}
 		}
-		last = s.alter(ctx, file)
-		if last == nil {
-			last = s.probe(ctx, file)
+
+		// A successful change is not enough, because a Vitess gateway learns of new columns asynchronously. So probe
+		// tests that a query can use the new objects on every shard.
+		lastErr = s.alter(ctx, file)
+		if lastErr == nil {
+			lastErr = s.probe(ctx, file)
+		}
+		if lastErr == nil {
+			return nil
 		}
 
-		if s.outsideVSchema(last) {
-			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, last)
+		if s.outsideVSchema(lastErr) {
+			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, lastErr)
 		}
-		if !s.migrationMayRecover(file, last) { // which includes success
-			return last
+		if !s.migrationMayRecover(file, lastErr) {
+			return lastErr
 		}
 	}
 }

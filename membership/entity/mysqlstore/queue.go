@@ -137,6 +137,7 @@ func columnAssignments(updates []rowUpdate) (assignments []string, values []any)
 		}
 	}
 
+	// Sorting keeps the text of the statement independent of the map's order.
 	for _, column := range slices.Sorted(maps.Keys(pairs)) {
 		rows := len(pairs[column]) / 2
 		if rows == len(updates) && !varies[column] {
@@ -144,6 +145,8 @@ func columnAssignments(updates []rowUpdate) (assignments []string, values []any)
 			values = append(values, pairs[column][firstValue])
 			continue
 		}
+
+		// The ELSE keeps the value of a row whose update does not set this column.
 		assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
 		values = append(values, pairs[column]...)
 	}

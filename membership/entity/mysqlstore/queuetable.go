@@ -114,7 +114,8 @@ func (t shardedQueue) Held(ctx context.Context, q store.HeldQuery) ([]store.Row,
 	return rows, now, wrap("list held rows", err)
 }
 
-// heldStatement returns the SELECT of the leases at the time now, or its union with that of the unleased messages.
+// heldStatement returns a query for the rows that hosts may be running at the time now, in Unix microseconds. It
+// selects the leased rows. If q.Unleased is set, it also selects the new messages that have no lease yet.
 func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, args []any) {
 	scope, scopeArgs := `kind = ?`, []any{[]byte(q.Kind)}
 	if len(q.Keys) > 0 {
@@ -124,9 +125,9 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 		}
 	}
 
-	// No index has the status. Instead, the microseconds of a lease's due time hold a mark, which is nearly the same in
-	// every second. So the statement reads one narrow range of the index for each second, and skips the other rows that
-	// are due in that time.
+	// A leased row has at least one attempt, and is due when its lease ends. No index has the status. Instead, every
+	// lease ends at nearly the same fraction of a second, within store.LeaseSpread microseconds. So the statement reads
+	// one narrow range of the index for each second, and skips the other rows that are due in that second.
 	args = append(args, scopeArgs...)
 	args = append(args, now, now+q.Within.Microseconds())
 	var ends []string
@@ -203,12 +204,15 @@ func (t shardedQueue) Change(ctx context.Context, changes []store.Change) ([]sto
 	return slices.Concat(lists...), wrap("change rows", err)
 }
 
-// applyChanges changes rows that the transaction has locked.
+// applyChanges gives each row the values of the change that has its ID, and returns the changed rows. The transaction
+// must have locked the rows, and checked the conditions of their changes.
 func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) ([]store.Row, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
 	refs := rowRefs(rows)
+
+	// Delays count from the server's clock. All rows are on one shard, so the home of any row selects that server.
 	now, err := c.now(refs[0].home)
 	if err != nil {
 		return nil, err
@@ -219,6 +223,9 @@ func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) (
 		r := &rows[i]
 		change := changes[r.ID]
 		sqlbase.Apply(change, r, now)
+
+		// A status is valid only while status_due equals due, so both get the new time. A later writer that changes
+		// only due thereby invalidates the status; see [store.Decode].
 		values := map[string]any{
 			"due": r.Due.UnixMicro(), "attempts": r.Attempts, "pos": r.Pos,
 			"status": sqlbase.NullIfEmpty(r.Status), "status_due": r.Due.UnixMicro(), "crashes": r.Crashes,

@@ -42,7 +42,7 @@ func readRanges(ctx context.Context, db *sqlbase.DB, keyspace string) ([]idRange
 func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 	for _, name := range names {
 		bounds, ok := strings.CutPrefix(name, keyspace+"/")
-		if !ok {
+		if !ok { // a shard of another keyspace
 			continue
 		}
 
@@ -52,6 +52,9 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 		if !sharded {
 			digits = ""
 		}
+
+		// The first ID is these digits, padded with zeros. They may fill at most half of an ID, because unusedRef needs
+		// the other half for a random ID within the range.
 		start, err := hex.DecodeString(digits)
 		if err != nil || len(start) > idLen/2 {
 			return nil, fmt.Errorf("invalid shard name %q", name)
@@ -61,6 +64,8 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 		ranges = append(ranges, r)
 	}
 
+	// The gateway may list the shards in any order. If it lists overlapping shards with the same start, such as "-" and
+	// "-80", keep one of them, so that no range is empty.
 	slices.SortFunc(ranges, func(a, b idRange) int { return strings.Compare(a.first, b.first) })
 	ranges = slices.CompactFunc(ranges, func(a, b idRange) bool { return a.first == b.first })
 	if len(ranges) == 0 || ranges[0].first != allIDs().first {

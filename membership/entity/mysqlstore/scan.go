@@ -37,7 +37,8 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	return purged, next, wrap("purge", err)
 }
 
-// purge removes those of the deleted keys that are older than age and have no alarm, and returns their number.
+// purge removes the rows of the keys that were deleted more than age ago and have no alarm, and returns their number.
+// It skips the rows that another transaction has locked.
 func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, error) {
 	// The age counts from the deletion or from the version, whichever is later. A key that is created again gets the
 	// current time as its version, which must exceed the purged version.
@@ -45,7 +46,9 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 	if err != nil {
 		return 0, err
 	}
-	var alarms, purged []ref
+
+	// The age is NULL if the key has been written again since the caller found it.
+	var alarms []ref // for each key that is old enough, the row that its alarm would have
 	for id, a := range ages {
 		if a.Valid && a.Int64 > age.Microseconds() {
 			alarms = append(alarms, alarmRef(id))
@@ -57,9 +60,10 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 	if err != nil {
 		return 0, err
 	}
+	var purged []ref
 	for _, alarm := range alarms {
 		if !scheduled[alarm.id] {
-			purged = append(purged, stateRef([]byte(alarm.home)))
+			purged = append(purged, stateRef([]byte(alarm.home))) // home is the ID of the key's state
 		}
 	}
 

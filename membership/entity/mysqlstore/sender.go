@@ -21,7 +21,9 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	if len(writes) == 0 {
 		return
 	}
-	// The limit only reclaims a silent connection. It is a minute, and grows while the server is slow.
+
+	// The time limit exists to reclaim a silent connection. Twelve statement limits are a minute, or more while the
+	// server is slow. The batch must not give up while a caller still waits, so a longer Timeout raises the limit.
 	limit := 12 * sh.db.StatementLimit()
 	for _, w := range writes {
 		limit = max(limit, w.Timeout)
@@ -32,14 +34,17 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	b := &batch{conn: sh.conn(ctx, session), writes: writes}
 	err := session.Run(ctx, func() error { return b.transact(b.apply) })
 
+	// From here on, b.writes lacks the writes that apply has already postponed, or found to conflict.
 	switch {
 	case err == nil:
 	case errors.As(err, new(commitError)):
 		sh.db.Fail(b.writes, err, sqlbase.MayHaveCommitted)
 	case errors.Is(err, entity.ErrDocument):
-		// The table has rejected a document. Repeat the writes of the rejected ones alone, so that only they fail.
+		// The table has rejected a document. Repeat each write with a rejected document in a batch of its own, so that
+		// it does not fail the other writes.
 		sqlbase.Isolate(b.writes, err, func(w *sqlbase.Write) bool { return b.rejected[string(w.ID[:])] })
-	case ctx.Err() != nil: // the deadline is not the caller's
+	case ctx.Err() != nil:
+		// The limit above has passed. The error is not wrapped, or a caller would mistake it for its own deadline.
 		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), sqlbase.WithoutEffect)
 	default:
 		sh.db.Fail(b.writes, err, sqlbase.WithoutEffect)

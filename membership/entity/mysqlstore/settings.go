@@ -56,9 +56,10 @@ func (s settings) check(c Config) error {
 		open  = "a statement would leave a transaction open"
 		stale = "another member of the group could serve stale reads"
 	)
-	grouped := s["group_replication_group_name"] != ""
-	logged := s.differs("log_bin", "OFF", "0")
+	grouped := s["group_replication_group_name"] != "" // the server uses group replication
+	logged := s.differs("log_bin", "OFF", "0")         // the server writes a binary log
 	packet, err := strconv.Atoi(s["max_allowed_packet"])
+	smallPacket := err == nil && packet < minPacket // a variable that s lacks passes, as in the other rules
 	modes := strings.Split(s["sql_mode"], ",")
 	for _, rule := range []struct {
 		name         string
@@ -74,7 +75,7 @@ func (s settings) check(c Config) error {
 		{"wsrep_on", s.differs("wsrep_on", "OFF"), "OFF", "another member of the Galera cluster could serve stale reads"},
 		{"group_replication_single_primary_mode", grouped && s["group_replication_single_primary_mode"] == "OFF", "ON", stale},
 		{"group_replication_consistency", grouped && s["group_replication_consistency"] == "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", stale},
-		{"max_allowed_packet", err == nil && packet < minPacket, "at least 16M", "a large commit would fail"},
+		{"max_allowed_packet", smallPacket, "at least 16M", "a large commit would fail"},
 		{"autocommit", s.differs("autocommit", "ON", "1"), "ON", open},
 		{"completion_type", s.differs("completion_type", "NO_CHAIN"), "NO_CHAIN", open},
 		{"transaction_isolation", s["transaction_isolation"] == "READ-UNCOMMITTED", "any other level", dirty},
@@ -109,17 +110,23 @@ func (s *Store) checkShards(ctx context.Context) error {
 
 	_, err := s.shards.askAll(ctx, reading(func(c conn) (struct{}, error) {
 		var flush, sync, packet, isolation string
+
+		// The gateway routes a query by row ID, so the shard's first ID leads to the shard's server.
 		err := c.ask(c.shard.first, `@@global.innodb_flush_log_at_trx_commit, @@global.sync_binlog, @@global.max_allowed_packet, @@global.transaction_isolation`,
 			&flush, &sync, &packet, &isolation)
 		if err != nil {
 			return struct{}{}, err
 		}
+
 		// Stricter isolation levels take gap locks, and no server detects a deadlock that spans shards. The store
-		// cannot set the level in its session, because every commit would then depend on the first shard.
+		// cannot set the level in its session, because every commit would then depend on the first shard. A
+		// store with AllowReadOnly is exempt, because that setting is meant for the source of a copy.
 		if len(s.shards.all()) > 1 && isolation != "READ-COMMITTED" && !s.engine.config.AllowReadOnly {
 			return struct{}{}, fmt.Errorf("transaction_isolation is %s, want READ-COMMITTED in the configuration of each shard's MySQL: "+
 				"gap locks would stall the commits that span shards", isolation)
 		}
+
+		// The rule for sync_binlog applies only if the binary log is on, so assume that it is.
 		own := settings{"log_bin": "ON", "innodb_flush_log_at_trx_commit": flush, "sync_binlog": sync, "max_allowed_packet": packet}
 		return struct{}{}, own.check(s.engine.config)
 	}))

@@ -109,7 +109,9 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 		return err
 	}, s.sql.upcoming, hexList(q.Kinds), from, q.Within.Microseconds(), hexList(q.Skip), max(q.Limit, 0))
 	if err == nil && len(results) > 0 && results[0].readOnly {
-		// A write makes the pool look for the primary, or reports the server's state.
+		// The server takes no writes, so send an empty write. If no connection leads to a primary, the write fails, and
+		// Upcoming returns its error. Otherwise the pool finds the primary, and Upcoming returns the rows that it has
+		// already read. They may be stale, but Reschedule checks each row again.
 		_, err = s.reschedule(ctx, nil)
 	}
 	if err != nil {

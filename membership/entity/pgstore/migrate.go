@@ -76,6 +76,9 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 			return fmt.Errorf("%s: %w", sqlbase.TablesFile, err)
 		}
 	}
+
+	// The scripts for the status and the requests do nothing if their objects exist. The index needs the condition,
+	// because buildIndex would drop a valid index too.
 	if err := t.runScript(ctx, db, t.migration(sqlbase.StatusFile)); err != nil {
 		return fmt.Errorf("%s: %w", sqlbase.StatusFile, err)
 	}

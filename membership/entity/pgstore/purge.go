@@ -64,7 +64,9 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 		return nil, "", fmt.Errorf("invalid cursor %.80q", cursor)
 	}
 
-	if cursor == "" { // an operator may add the index while the store is open
+	// With the optional index on kinds, the query skips the rows of other kinds. An operator may add that index while
+	// the store is open, so the first page of each purge looks for it again.
+	if cursor == "" {
 		if err := s.findIndex(ctx); err != nil {
 			return nil, "", err
 		}
@@ -81,8 +83,8 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.id, &r.deleted) }
 	rows, err := sqlbase.QueryAll(ctx, s.pool, scan, query, blob(after), blob([]byte(kind)), sqlbase.BulkRows)
 
-	// The rows include live keys, so that the cursor also advances through a page without a deleted
-	// one.
+	// The rows include live keys, so that the cursor also advances through a page without a deleted key. After an
+	// error, there are no rows.
 	for _, r := range rows {
 		if r.deleted {
 			ids = append(ids, r.id)

@@ -255,14 +255,21 @@ func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store
 
 	list := make([]change, 0, len(changes))
 	for _, c := range changes {
+		// The server would round Due to microseconds, so truncate it first.
 		row := change{
 			leaseChange: newLeaseChange(entity.QueueChange(c.QueueChange)), IfScheduled: c.IfScheduled,
 			Due: c.Due.Truncate(time.Microsecond).UTC(), Pos: c.Pos, Status: c.Status, Crashes: c.Crashes,
 		}
+
+		// A change without an error field keeps the last error. To clear the error, the field must be present, and
+		// byteaText is not empty even for an empty text.
 		if c.SetError {
 			row.Error = byteaText(c.Error)
 		}
-		if sqlbase.IsHex(row.ID) { // the server rejects some other strings
+
+		// Every row has a hexadecimal ID, so any other ID matches no row. Omit it, because a character that the server
+		// rejects, such as U+0000, would fail the whole statement.
+		if sqlbase.IsHex(row.ID) {
 			list = append(list, row)
 		}
 	}

@@ -49,10 +49,12 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	if len(batch) == 0 {
 		return
 	}
-	// The commit function does not write delayed messages or request IDs. The statement that does locks their table
-	// before it can set a lock timeout. If it could hold up other writes, run it in a transaction that sets the timeout
-	// first.
-	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, outgrowsFunction) {
+
+	// The commit function does not write delayed messages or request IDs, so the statement inserts them itself. Such a
+	// statement locks their table before it can set a lock timeout. If its wait could delay other writes, run it in a
+	// transaction that sets the timeout first.
+	mayDelayOthers := len(batch) > 1 || stalled
+	if mayDelayOthers && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
 	}
 
@@ -60,7 +62,9 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	switch {
 	case err == nil:
 	case len(batch) == 1 && errors.Is(err, errMissingRow):
-		batch[0].Version = 0 // a conflict
+		// The write expected a row that does not exist, which is a conflict. In a larger batch the error does not tell
+		// which write caused it, so the default case repeats each write alone.
+		batch[0].Version = 0
 	case sqlState(err) == documentRejected:
 		rejectDocuments(batch, err)
 	case sqlbase.AsLock(err) != nil:

@@ -27,8 +27,8 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch
 		DB:             db,
 		MaxConns:       c.MaxConns,
 		ConnectTimeout: c.ConnectTimeout,
-		Prompt:         isPgx(db),
-		Nested:         usesPgxpool(db),
+		Prompt:         isPgx(db),       // pgx returns as soon as a context ends
+		Nested:         usesPgxpool(db), // db borrows its connections from another pool
 		Unusable:       unusable,
 		Check:          checkWritable,
 		Discard:        discard,
@@ -52,7 +52,7 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch
 }
 
 // inTransaction calls f in a transaction, unless s is already in one. Begin is the format of its
-// first statement, such as beginStatement.
+// first statement, such as beginStatement. Its %d is the time in milliseconds for which the transaction may be idle.
 func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func() error) error {
 	if s.InTransaction {
 		return f()
@@ -68,14 +68,19 @@ func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func
 		if _, err := s.Conn.ExecContext(ctx, `ROLLBACK`); err != nil {
 			discard(s.Conn) // it may still be in the transaction
 		}
+
+		// A fault of the connection usually leaves the outcome unknown. No COMMIT was sent here, so mark the error as
+		// having had no effect.
 		if unusable(err) {
-			return sqlbase.Unavailable(err) // no COMMIT was sent
+			return sqlbase.Unavailable(err)
 		}
 		return err
 	}
 
-	if _, err = s.Conn.ExecContext(ctx, `COMMIT`); err != nil && sqlState(err) == "" {
-		discard(s.Conn) // the transaction may still be open
+	// An error without an SQLSTATE did not come from the server, so the transaction may still be open.
+	_, err = s.Conn.ExecContext(ctx, `COMMIT`)
+	if err != nil && sqlState(err) == "" {
+		discard(s.Conn)
 	}
 	return err
 }

@@ -47,7 +47,9 @@ func newCommitStatements(t table, intended string) (s commitStatements) {
 }
 
 // commitStatement returns the SQL for a batch with the given parts. It calls the database function {commit}, whose
-// column written lists the IDs of the writes that had no conflict. Intended is a condition that checks the table's tag.
+// column written concatenates the IDs of the writes that had no conflict.
+//
+// The SQL condition intended fails the statement if its arguments were meant for another table; see [newStatements].
 func commitStatement(t table, intended string, parts commitParts) string {
 	fill := filler(t)
 	params := 10 // nine for the function, and the tag that intended checks
@@ -63,10 +65,13 @@ func commitStatement(t table, intended string, parts commitParts) string {
 		commit += ` AND ` + t.requireBound(documentsFunction) + fill(` AND {write_docs}(written, `+nextParam()+`::bytea)`)
 	}
 
-	// The function does not write these rows. The same statement inserts them, only for the writes
-	// that the function lists as written.
+	// The function does not write delayed messages or request IDs. So the statement names the function's result
+	// committed, and inserts these rows itself. Each row has the ID of its write, as sender or home. The call of
+	// position finds that ID in written, so a write with a conflict inserts nothing.
 	var inserts string
 	if parts&withDelayed != 0 {
+		// A message whose time has already passed is treated like any new message: its row is due after
+		// [sqlbase.SendDelay], during which its sender delivers it.
 		inserts += `, delayed AS (
 			INSERT INTO {queue} (id, kind, key, method, body, created, due)
 			SELECT id, kind, key, method, body, greatest(due, now()), CASE WHEN due > now() THEN due ELSE now() + interval '2 seconds' END
@@ -162,9 +167,11 @@ type commitLists struct {
 	documents, delayed, requests objects // see commitParts
 }
 
-// add appends the changes of w, which is write n of its batch.
+// add appends the changes of w, which is write n of its batch. The add method of each list appends a JSON object with
+// n, a kind and a key. Its remaining arguments format the object's other fields.
 func (l *commitLists) add(n int, w *sqlbase.Write) {
-	// Fresh lists the keys that must have no row yet. With omit, the function checks that, but creates no row.
+	// The commit function creates a row for each key in l.fresh, and reports a conflict if the row exists. A write with
+	// OmitRecord changes only the queue. For its key, the function makes the same check, but creates no row.
 	switch {
 	case w.OmitRecord:
 		l.fresh.add(n, w.Kind, w.Key, `,"omit":true`)
@@ -180,6 +187,8 @@ func (l *commitLists) add(n int, w *sqlbase.Write) {
 		if m.Due.IsZero() {
 			l.sent.add(n, m.Kind, m.Key, message, m.ID, m.Method, m.Body)
 		} else {
+			// The function does not write a delayed message. The enclosing statement does, if the function lists the ID
+			// in sender as written; see [commitStatement].
 			l.delayed.add(n, m.Kind, m.Key, message+`,"sender":"\\x%x","due":"%s"`, m.ID, m.Method, m.Body, w.ID[:], alarmText(m.Due))
 		}
 	}
@@ -189,7 +198,7 @@ func (l *commitLists) add(n int, w *sqlbase.Write) {
 		l.documents.addDocument(w.ID[:], w.Kind, w.Key, w.Document)
 	}
 
-	// An alarm without a time is deleted.
+	// An alarm without a time is deleted, which needs only its ID.
 	if w.SetAlarm && w.Alarm.IsZero() {
 		l.alarms.add(n, "", "", `,"id":"%x"`, w.ID[:])
 	} else if w.SetAlarm {
@@ -202,8 +211,8 @@ func outgrowsFunction(w *sqlbase.Write) bool {
 	return len(w.Requests) > 0 || slices.ContainsFunc(w.Send, func(m entity.Message) bool { return !m.Due.IsZero() })
 }
 
-// query runs a statement that returns the concatenated IDs of the rows that it wrote, and the
-// version at which Commit starts a row.
+// query runs the statement of a batch, and sets the version of each write that succeeded. The batch is sorted by ID.
+// The statement returns the concatenated IDs of those writes, and the version at which Commit starts a new row.
 func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any) error {
 	result, err := conn.QueryContext(context.Background(), statement, args...)
 	if err != nil {
@@ -212,9 +221,9 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 	defer result.Close()
 
 	var written []byte
-	var first uint64
+	var firstVersion uint64
 	for result.Next() {
-		if err := result.Scan(&written, &first); err != nil {
+		if err := result.Scan(&written, &firstVersion); err != nil {
 			return err
 		}
 	}
@@ -222,7 +231,7 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 	if err := cmp.Or(result.Err(), result.Close()); err != nil {
 		return err
 	}
-	if first == 0 {
+	if firstVersion == 0 {
 		return errors.New("the statement returned no result")
 	}
 
@@ -232,8 +241,10 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 		if i, ok := slices.BinarySearchFunc(batch, id, compareID); ok {
 			w := batch[i]
 			w.Version = w.Old + 1
+
+			// Swap starts a new row at 1. Commit starts it at the server's time, so that versions grow across a purge.
 			if w.Old == 0 && !w.Swap {
-				w.Version = first
+				w.Version = firstVersion
 			}
 		}
 	}

@@ -61,7 +61,8 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 	return page, next, wrap("read queue", err)
 }
 
-// readPage returns the rows of a query that follow the rowid in cursor. Scan returns the size of its row.
+// readPage returns the rows of a query that follow the rowid in cursor. The function scan reads one row, and returns
+// its size in bytes. The result next is the cursor of the following page, or empty if the rows have run out.
 func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 	scan func(rows *sql.Rows, rowid *int64, row *T) (int, error),
 ) (page []T, next string, err error) {
@@ -72,7 +73,8 @@ func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 		}
 	}
 
-	// The function may run again after a lock, so it starts from an empty page.
+	// If the database is locked, read calls the function again, so each call starts from an empty page. The query does
+	// not take ctx, because some drivers keep the lock of an interrupted statement.
 	err = s.read(ctx, func(conn *sql.Conn) error {
 		page, next = nil, ""
 		rows, err := conn.QueryContext(context.Background(), query, after)
@@ -103,18 +105,20 @@ func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 
 // WriteRows implements [entity.BulkStore]. It writes all rows in one transaction.
 func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
-	documents, err := sqlbase.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
+	// PrepareDocuments creates the table of documents if a record has a document. If that table exists, every record's
+	// document is replaced, so that a record without a document loses its old one.
+	withDocuments, err := sqlbase.PrepareDocuments(ctx, rows.Records, s.hasDocuments, s.EnableDocuments)
 	if err != nil {
 		return wrap("write rows", err)
 	}
 	err = s.update(ctx, func(tx *transaction) error {
 		for _, r := range rows.Records {
-			var deleted any
+			var deleted any // NULL unless the record has a time of deletion
 			if !r.Deleted.IsZero() {
 				deleted = r.Deleted.UnixMicro()
 			}
 			_, err := tx.exec(s.sql.writeRecord, []byte(r.Kind), []byte(r.Key), r.Version, r.State, r.Meta, deleted)
-			if err == nil && documents {
+			if err == nil && withDocuments {
 				err = s.writeDocument(tx, r.Kind, r.Key, sqlbase.CleanDocument(r.Document))
 			}
 			if err != nil {
@@ -122,6 +126,7 @@ func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
 			}
 		}
 		for _, m := range rows.Queue {
+			// QueueID keeps the ID of a message, and derives the ID of an alarm from its kind and key.
 			_, err := tx.exec(s.sql.writeMessage, []byte(m.Kind), []byte(m.Key), sqlbase.QueueID(&m), []byte(m.Method), m.Body,
 				m.Created.UnixMicro(), m.Due.UnixMicro(), m.Attempts)
 			if err != nil {

@@ -30,7 +30,7 @@ func newPurgeStatements(fill func(string) string) purgeStatements {
 func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duration) (purged int, next string, err error) {
 	type row struct {
 		key string
-		old bool
+		old bool // the key was deleted before the cutoff
 	}
 	cutoff := now() - age.Microseconds()
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.key, &r.old) }
@@ -50,12 +50,14 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}
-	// The statement checks each key again, because it may have been written since the search.
+
+	// The statement checks each key again, because it may have been written since the search. It also keeps a key
+	// whose alarm is still in the queue.
 	err = s.update(ctx, func(tx *transaction) error {
 		for _, r := range rows {
 			removed, err := tx.exec(s.sql.purge, []byte(kind), []byte(r.key), cutoff, sqlbase.AlarmID(kind, r.key))
 			if removed && documents {
-				err = s.writeDocument(tx, kind, r.key, nil)
+				err = s.writeDocument(tx, kind, r.key, nil) // deletes the document
 			}
 			if err != nil {
 				return err

@@ -127,7 +127,8 @@ func newListingStatements(fill func(string) string) listingStatements {
 	oldest := func(columns string) string {
 		const part = `SELECT * FROM (SELECT %s FROM {queue} INDEXED BY {age}
 			WHERE kind = {kind} AND (method = x'') = %d AND created <= ?2 ORDER BY created LIMIT ?3)`
-		return fmt.Sprintf(part+` UNION ALL `+part, columns, 0, columns, 1)
+		const messages, alarms = 0, 1 // the values of the condition that a row's method is empty
+		return fmt.Sprintf(part+` UNION ALL `+part, columns, messages, columns, alarms)
 	}
 	return listingStatements{
 		// ?1 kind, ?2 current time, ?3 limit on rows.

@@ -55,6 +55,8 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		if err == nil {
 			return nil
 		}
+
+		// The application shares the connection, so undo useMemoryTemp before releasing it.
 		tx.restore()
 		if locked(err) {
 			tx.conn.Close()
