@@ -67,11 +67,10 @@ func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any)
 		if err == nil && ep == nil {
 			err = checkText(name) // an invalid name must not fail the frame that it would share
 		}
-		thisRef := refs[i : i+1] // a slice, because a part of a fanout can have several names
+		thisRef := refs[i : i+1]
 		switch {
 		case intercepted:
-			// Interceptors must see each cast by itself. Remove the RequestError around its error, because the RefError
-			// already has the reference.
+			// Interceptors must see each cast separately. Unwrap removes the RequestError, which would repeat ref.
 			f.addRef(thisRef, func() error { return errors.Unwrap(Cast(ctx, k, ref, event, req)) })
 		case err != nil:
 			f.addRef(thisRef, func() error { return err })

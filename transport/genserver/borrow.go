@@ -26,7 +26,7 @@ type borrowing[Rep any] struct{ typed[[]byte, Rep] }
 
 // serve passes the handler the bytes of a remote request in place, and then returns their buffer to the kernel.
 func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
-	p, isEncoded := it.value.(*payload)
+	p, isEncoded := it.value.(*payload) // a payload is a value that is still encoded
 	if it.from == nil || !isEncoded {
 		// There is no buffer to borrow: the request is local, or a parent has already decoded it.
 		return h.typed.serve(ctx, from, it)

@@ -302,8 +302,8 @@ func (c *keyedChild) failQueue(cause error) {
 		cause = crash.withoutStack()
 	}
 
-	// The init function may have failed with the error of a request that it has made. handlerError keeps a caller from
-	// taking that error for the fate of its own request.
+	// cause may be the error of a request that the init function has made. handlerError keeps a caller from mistaking
+	// it for an error of the caller's own request.
 	err := handlerError(fmt.Errorf("start the child of key %.80q: %w", c.key, cause))
 
 	// A call fails with the cause, and a cast counts as dropped. Internal items, such as ticks, are only discarded.
@@ -322,7 +322,7 @@ func (c *keyedChild) failQueue(cause error) {
 		}
 	}
 
-	// Log the failure unless callers have received it and no cast was lost. Such a failure may be routine, as for an
+	// Log the failure if a cast was lost, or if no caller has received it. Otherwise it may be routine, as for an
 	// unknown key.
 	if casts > 0 || openCalls == 0 {
 		logFailure(c.ep.k, "child failed to start", c.ep.name, err)

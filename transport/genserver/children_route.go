@@ -80,8 +80,8 @@ func (cs *Children) routeOf(event string, role transport.Role) *route {
 func (cs *Children) callChild(ctx context.Context, event string, value any, lane int, isolated bool) (c localCall, handled bool, err error) {
 	ep := cs.parent.ep
 
-	// The routes are not complete until the parent's init function has succeeded. Under EncodeLocal, the key must come
-	// from a request that has been encoded and decoded, as on the way through the parent's mailbox.
+	// The routes are incomplete until the parent's init function has succeeded. Under EncodeLocal, the request must be
+	// encoded and decoded before its key is taken.
 	initSucceeded := cs.parent.serving.Load()
 	if !initSucceeded || ep.encode {
 		return localCall{}, false, nil
@@ -147,12 +147,11 @@ func (cs *Children) forward(it *item) bool {
 		parent.ep.lose(it, err)
 	}
 
-	// Whether the message has moved or failed, the parent is done with it. Remove a remote call from the parent's index of
-	// open calls, and let the garbage collector free the message's read buffer.
+	// The parent is done with the message, whether it has moved or failed.
 	if it.req != nil {
-		parent.noteEnded(it.req)
+		parent.noteEnded(it.req) // removes a remote call from the parent's open calls
 	}
-	it.release()
+	it.release() // drops the reference to the read buffer
 	return true
 }
 
@@ -258,8 +257,7 @@ func (ep *endpoint) replaceLocked(r *request, child *endpoint) (*request, error)
 		return nil, transport.ErrCallCycle
 	}
 
-	// The call may have timed out or been canceled while it was queued. Once it is forwarded, only the new request can
-	// end.
+	// Fail if the call has timed out or been canceled in the queue. From here on, those events end the replacement.
 	if !r.state.CompareAndSwap(pending, forwarded) {
 		return nil, r.why()
 	}

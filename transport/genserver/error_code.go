@@ -55,8 +55,8 @@ func handlerError(err error) (seen error) {
 		// The handler has returned a code such as that of ErrOverload. The prefix shows that it came from the handler.
 		return &Error{Code: transport.CodeOfHandler + found.code, Text: textOf(err), Data: found.data}
 	case transport.NotDelivered(&RequestError{Err: err}):
-		// The first code is harmless, but err also wraps or joins another error that means "not delivered". Return only
-		// the code, so that the caller cannot find that other error. The test wraps err as a local caller would get it.
+		// err wraps or joins another error that means "not delivered". Return a flat copy, which hides that error. The
+		// condition wraps err as a local call would.
 		return &Error{Code: found.code, Text: textOf(err), Data: found.data}
 	}
 	return err

@@ -28,7 +28,7 @@ func (c Calls) minus(d Calls) Calls {
 	return Calls{c.Taken - d.Taken, c.Refused - d.Refused, c.Late - d.Late, c.Canceled - d.Canceled}
 }
 
-// A Crowd says how much work competes for a server.
+// A Crowd is the level of contention for a server in one sample. A sample is crowded unless its level is Alone.
 type Crowd uint8
 
 const (
@@ -55,8 +55,8 @@ func (c Calls) fails(standing bool) bool {
 	return c.Late > 0 && c.Late*lossShare >= c.Taken
 }
 
-// sparsePeriod is the length from which a period fails only if half of its samples had a crowd. One call at a time that
-// keeps timing out, such as a poll, has a slow backend or is meant to.
+// A period of at least sparsePeriod fails only if half of its samples were crowded. If calls time out one at a time,
+// their backend is slow, or they are polls.
 const sparsePeriod = 1500 * time.Millisecond
 
 // An overload must show in failingMin of the last periodCount periods. One short stall does not.
@@ -79,14 +79,15 @@ const (
 	lastingHoldMax = time.Minute
 )
 
-// Losses decides from regular samples whether a server is overloaded. It divides them into periods, each of which ends
-// with a sample that has a further loss. The verdict thus depends on the share of the lost calls, and not on their rate.
+// Losses decides from regular samples whether a server is overloaded. It divides the samples into periods, each of
+// which ends with a sample that shows a new loss. A period fails if it has lost too large a share of its calls. The
+// verdict thus depends on that share, and not on the rate of calls.
 type Losses struct {
 	periods []period // oldest first
 
 	began            time.Time // the current period
 	base, last       Calls     // at its start, and in the latest sample
-	samples, crowded int       // its samples, and those of them with a crowd
+	samples, crowded int       // its samples, and the crowded ones among them
 
 	queuedSince  time.Time // zero if the mailbox was empty in the latest sample
 	since, until time.Time // the start and the end of the report
@@ -101,10 +102,10 @@ type period struct {
 func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
 	l.addSample(now, totals, crowd)
 	inPeriod := totals.minus(l.base)
-	standing := crowd == Queued && now.Sub(l.queuedSince) >= standingTime
+	standing := crowd == Queued && now.Sub(l.queuedSince) >= standingTime // the queue has not emptied for long
 
-	// Canceled calls count as lost only if they are many, in a queue that has stood for long. Hedged callers also
-	// cancel the calls of a burst, and a few in any long queue.
+	// Count canceled calls as lost only if there are many, and the queue is standing. Callers that hedge their requests
+	// also cancel calls when the server is healthy.
 	manyCanceled := inPeriod.Canceled*lossShare >= inPeriod.Taken
 	if !standing || !manyCanceled {
 		inPeriod.Canceled = 0
@@ -113,8 +114,6 @@ func (l *Losses) Observe(now time.Time, totals Calls, crowd Crowd) {
 		return
 	}
 
-	// A period fails if it has lost a large enough share of its calls, unless the period is long and the calls mostly
-	// came one at a time.
 	fails := inPeriod.fails(standing) && !l.isSparse(now)
 	l.endPeriod(now, fails)
 
