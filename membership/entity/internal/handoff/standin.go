@@ -62,15 +62,19 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 		return protocol.NeedNothing
 	}
 
-	// The handlers of this node always count. The handlers of other nodes count only while a Drain is waiting and has
-	// time left, because this node's deadline does not end them.
+	// The handlers on other nodes count only while a call of Drain is in progress and has time left. A drain that is
+	// about to miss its deadline kills this node's handlers. It cannot kill a peer's handlers, so standing in for them
+	// any longer could make the drain fail.
 	awaitsPeers := d.waiting.Load() > 0 && !d.Hurried()
+
+	// The handlers on this node always count. Take the greatest need among the kinds that are draining here.
 	need := d.Exchange.drains().Need
 	if !awaitsPeers && need == protocol.NeedNothing {
 		return need
 	}
 
-	// A peer that is draining this kind too is no successor.
+	// Ask the peers for their needs, and for the kinds that they are draining. A peer that is draining this kind too is
+	// no successor.
 	draining := make(map[string]bool)
 	for id, drains := range d.Exchange.peerDrains(ctx, p) {
 		draining[id] = slices.Contains(drains.Kinds, d.kind)

@@ -83,7 +83,8 @@ func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error 
 	}
 
 	// Once an enqueue has timed out on a lock, InGroup makes the kind's enqueues share one connection until one succeeds.
-	// The first message stands for all, here and below, because Method.EnqueueMany passes messages of a single kind.
+	// The first message supplies the kind, here and for e.Watch, because Method.EnqueueMany passes messages of a single
+	// kind.
 	err := e.Write(InGroup(ctx, messages[0].Kind), messages)
 	if err != nil && e.Schema != nil {
 		e.Schema.Expire() // the failure may be due to a change of the schema

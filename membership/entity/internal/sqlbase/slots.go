@@ -165,7 +165,8 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 
 	select {
 	case <-done:
-		// An error after the end of ctx may only come from the cancellation above, so it is reported as a missing reply.
+		// If ctx has ended, the error might be just the result of the cancellation above. Report any error then as a
+		// missing reply, as the other case does.
 		if err == nil || ctx.Err() == nil {
 			return result, err
 		}
