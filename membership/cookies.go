@@ -180,9 +180,8 @@ func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
 // cookies returns the status of each cookie. rings holds each member's keyring, by the member's ID, and own is this
 // node's keyring.
 func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie) {
-	// List the cookies to which a rotation has given a phase. used reports whether a rotation has selected a cookie to
-	// dial with.
-	used := false
+	// List the cookies to which a rotation has given a phase. The ring's entry v.keys holds those phases.
+	used := false // a rotation has selected the cookie to dial with
 	for _, c := range v.keys.Cookies(v.settings.Policy) {
 		for phase, p := range cookiePhases {
 			if p == c.Phase {
@@ -192,8 +191,8 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 		used = used || c.Phase == placement.CookieUsed
 	}
 
-	// Add the other cookies that some member has. They count as accepted, except for the cookie that this node dials
-	// with.
+	// Add the other cookies that some member has, as accepted. Until a rotation selects a cookie, the one that this
+	// node dials with counts as used.
 	for _, ring := range rings {
 		for _, id := range ring {
 			if slices.ContainsFunc(cookies, func(c Cookie) bool { return c.ID == id }) {
@@ -201,7 +200,7 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 			}
 			phase := CookieAccepted
 			if !used && own.uses(id) {
-				phase = CookieUsed // no rotation has selected one yet
+				phase = CookieUsed
 			}
 			cookies = append(cookies, Cookie{ID: id, Phase: phase})
 		}
@@ -279,8 +278,8 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 		return err
 	}
 
-	// That check holds only for the phases in v. If another rotation has changed them meanwhile, this one fails. A node
-	// that has become standalone has lost the phases too, but Rotate gives the better error for that case.
+	// That check used the phases in v, so fail if another rotation has changed them meanwhile. If the node has become
+	// standalone, let Rotate report that instead.
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket {
 		phasesChanged := v.keys != entryOf(n, placement.Keys) // the ring's entry with that ID holds the phases
 		if phasesChanged && !n.Alone() {

@@ -18,17 +18,15 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 
 	// Record the link, and find out from its handshake how the peer's ring relates to this node's.
 	//
-	// A handshake may state no ring, like that of a kernel without membership. Such a peer normally counts as compatible.
-	// If it has the ID of a member with a liveness record, however, it is expected to state its ring in a Hello, and is
-	// unidentified until then.
+	// A kernel without membership states no ring in its handshake, and normally counts as compatible. But a peer with
+	// the ID of a known member is unidentified until it states its ring in a Hello message.
 	id := link.Node()
 	listed, heard := c.lists(id)
 	expectedInRing := listed && heard
 	rel := c.identities.Track(link, expectedInRing)
 
-	// A node needs a permit from a member of a pool before it sends the pool's requests to that member. The wallet holds
-	// this node's permits. The peer may have restarted, and forgotten the permits that it has granted on earlier links.
-	// Void them before the new link carries any request.
+	// The peer may have restarted, and forgotten the permits that it granted on earlier links. A permit is its consent
+	// to receive a pool's requests from this node. Discard those permits before the new link carries a request.
 	c.pools.wallet.Linked(id, link)
 
 	// A peer is compatible if it is in this node's ring, or if either of the two is in no ring.

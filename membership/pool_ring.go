@@ -33,9 +33,9 @@ func (p *Pool) Ring() *hashring.Snapshot {
 	v := p.c.view.Load()
 	last, empty := r.last.Load(), p.hasNoRing(v)
 
-	// Choose the base: the view whose differences from v are applied to r.ring. The cached view cannot serve if its own
-	// update failed, if the settings differ, or if the node has gained or lost its ring. The update then starts from an
-	// empty view and an empty ring.
+	// r.ring is updated with the differences between the views base and v. Normally base is the cached view. Start from
+	// an empty view and ring instead if the last update failed, the settings have changed, or the node has gained or
+	// lost its ring.
 	base := new(view)
 	updatable := last != nil && !last.outdated && last.of.settings == v.settings && last.empty == empty
 	if updatable {
@@ -75,7 +75,7 @@ func (p *Pool) RingChanges(ctx context.Context) iter.Seq2[*hashring.Snapshot, *h
 	return func(yield func(before, after *hashring.Snapshot) bool) {
 		// Once the node has closed, one more turn yields the last change.
 		for closed := false; ctx.Err() == nil; {
-			updated := p.c.Updated() // first, so that a change after the next line is not missed
+			updated := p.c.Updated() // before Ring, so that no change is missed
 			before, after := last, p.Ring()
 			last = after
 

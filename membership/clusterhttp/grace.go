@@ -51,9 +51,9 @@ func (p *gracePeriod) end() {
 	p.earned = false
 }
 
-// watchAgreement keeps the grace period current between readiness probes, so that its length does not depend on how
-// often they come. The grace period is the time for which a node stays ready while the members have different rings.
-// watchAgreement sends no messages while the cluster is unchanged, and returns when the node is closed.
+// watchAgreement checks between readiness probes whether the members agree on the ring. A node stays ready for a grace
+// period after they stop agreeing, and the start of that period must not depend on when a probe comes. watchAgreement
+// sends no messages while the cluster is unchanged, and returns when the node is closed.
 func (h *Handler) watchAgreement() {
 	closed := h.cluster.Kernel().Done()
 	for {
@@ -63,8 +63,8 @@ func (h *Handler) watchAgreement() {
 		default:
 		}
 
-		// Check whether the members agree. If they do, wait for a change of the view, or for a probe that finds a
-		// disagreement. A change starts the grace period, because agreement is unconfirmed until the next check.
+		// While the members agree, wait until the membership changes or a probe finds a disagreement. A change starts
+		// the grace period, because agreement is unconfirmed until the next check.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
 		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
 		h.grace.record(time.Now(), agree)

@@ -11,9 +11,8 @@ import (
 func (h *Handler) route(r *http.Request) string {
 	rest := strings.TrimPrefix(r.URL.Path, "/")
 
-	// If the path differs from the one that the client sent, a wrapper such as http.StripPrefix has already removed the
-	// mount point. It must not be removed again. If the remaining path is no route, the wrapper may have removed only the
-	// outer part of a nested mount point, and the steps below remove the inner part.
+	// If the path differs from the one that the client sent, a wrapper such as http.StripPrefix has removed a prefix.
+	// If the rest is a route, that prefix was the whole mount point. Otherwise the steps below remove the remainder.
 	if _, known := h.routes[rest]; known && requestedPath(r) != r.URL.EscapedPath() {
 		return rest
 	}

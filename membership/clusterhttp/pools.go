@@ -25,8 +25,8 @@ type poolMember struct {
 	Share float64 `json:"share"`
 }
 
-// listPools returns the pools that the members' metadata or their reports mention, sorted by name. A retired pool is in
-// neither. The members' shares are left zero; see [poolRings.addShares].
+// listPools returns the pools that the members' metadata or their reports mention, sorted by name. It leaves the
+// members' shares zero; see [poolRings.addShares].
 func listPools(members []membership.Member, reports []memberReport) []pool {
 	byName := make(map[string]*pool)
 	named := func(name string) *pool {

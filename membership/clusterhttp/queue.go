@@ -123,8 +123,9 @@ func (c *queueCache) latest(ctx context.Context, admin entity.Admin, kind string
 	return l.last
 }
 
-// startIfDue starts to list the queued rows of a kind, unless a listing is running or has ended recently. It returns
-// the kind's entry in the cache. running is closed when the running listing ends, and is nil if there is none.
+// startIfDue starts a listing, which reads the undelivered messages and late alarms of a kind, unless one is running or
+// has ended recently. It returns the kind's entry in the cache. running is closed when the running listing ends, and is
+// nil if there is none.
 func (c *queueCache) startIfDue(admin entity.Admin, kind string) (_ *listing, running <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

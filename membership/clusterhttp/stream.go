@@ -35,8 +35,10 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		return // the reply ends with its header, and the client will reuse the connection
 	}
 
-	// A goroutine turns the iterator into a channel, so that the loop below can also send keep-alive comments.
+	// Server.Shutdown waits for handlers without canceling them, so the stream must end by itself.
 	shutdown := h.shutdowns.of(r)
+
+	// Turn the iterator into a channel, so that the loop below can also send keep-alive comments.
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	found := make(chan membership.Event)
@@ -69,7 +71,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 				return
 			}
 			text = h.line(e)
-		case <-shutdown: // the HTTP server has begun to shut down
+		case <-shutdown:
 			return
 		case <-alive.C:
 			text = ":\n\n" // a comment line, which keeps the connection alive

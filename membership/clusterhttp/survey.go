@@ -160,19 +160,19 @@ func (s *surveyor) sample(next *survey) {
 	next.time = time.Now()
 	next.interval = surveyInterval(len(members))
 
-	// A census asks all members. It waits for their replies for half of its own time, so it gets twice replyTime.
+	// A census asks all members for their statistics. It waits for only half of the time of ctx, hence the doubled
+	// timeout.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*replyTime)
 	defer cancel()
 	census, err := membership.Operator{Kernel: s.cluster.Kernel(), Node: s.cluster.ID()}.Census(ctx)
 
-	// Every running member gets an element: its own reply if there is one, and otherwise an empty one, with any error
-	// of the census.
+	// Start with an empty reply for every running member, because a census omits those with nothing to report.
 	replies := make(map[string]membership.MemberEntities)
 	for _, m := range members {
 		if !running(m) {
 			continue
 		}
-		reply := membership.MemberEntities{Node: m.ID} // a census omits the members without entities
+		reply := membership.MemberEntities{Node: m.ID}
 		if err != nil {
 			reply.Error = err.Error()
 		}

@@ -28,7 +28,7 @@ func (h *Handler) ui(w http.ResponseWriter, r *http.Request) {
 
 // slotsOf returns the value of each slot, which is a named placeholder in the page's HTML.
 func slotsOf(s state) map[string]any {
-	// A replication factor of 0 means that none is recorded, or that the store which has it is unavailable.
+	// Replicas is 0 if no replication factor is recorded, or if the replicated store that records it is unavailable.
 	replicas := "unspecified"
 	if s.Replicas != 0 {
 		replicas = strconv.Itoa(s.Replicas)
@@ -36,7 +36,7 @@ func slotsOf(s state) map[string]any {
 		replicas = "unknown"
 	}
 
-	// A node that is out of the ring shows its own row differently.
+	// A node that is out of the ring lists only itself, and leaverRow shows it as removed.
 	memberItem := memberRow
 	if s.Out {
 		memberItem = leaverRow
@@ -44,7 +44,8 @@ func slotsOf(s state) map[string]any {
 	own := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return s.Internal })
 	internal := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return !s.Internal })
 
-	// An instance of a database may run without a ring. The style sheet then hides the parts that describe a ring.
+	// A registered node finds its peers through a database, and may run without a ring. The style sheet then hides the
+	// parts that describe a ring.
 	ringless := s.Registered && s.Alone
 
 	return map[string]any{

@@ -27,8 +27,9 @@ const (
 
 var errUnregistered = errors.New("the peer is not registered in this database")
 
-// A registration is one process's key, and its access to the record of the instances. It is safe for
-// concurrent use.
+// A registration is one process's key pair, and its access to the record of the instances. An instance is a process
+// that finds its cluster through a store. The record lists the address and public key of each. A registration is safe
+// for concurrent use.
 type registration struct {
 	store   entity.Store
 	id      string
@@ -115,10 +116,8 @@ func (r *registration) addrs() (addrs []string) {
 // verify returns nil if the record of the instances has the given public key, and errUnregistered if it certainly lacks
 // the key. Any other error means that verify could not find out.
 //
-// A new instance registers and connects at once, so the cached record usually lacks its key, and verify
-// reads the store. Anyone can present an unknown key, so handshakes share those reads, which are
-// lookupInterval apart. A read that was already in flight when the peer connected may have missed its
-// entry. Only one that began afterward can reject the peer.
+// A new instance registers and connects at once, so the cached record usually lacks its key. verify then reads the
+// store. Anyone can present an unknown key, so the reads are lookupInterval apart, and handshakes share them.
 func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error {
 	if r.latest.Load().HasKey(key) {
 		return nil
@@ -133,14 +132,14 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 		return context.Cause(ctx)
 	}
 
-	// Another handshake may have read the store while this one waited. A peer registers before it connects, so any
-	// read that began after asked is conclusive. Otherwise read now.
+	// Another handshake may have read the store meanwhile. A peer registers before it connects, so a read that began
+	// after asked is conclusive. An earlier read may have missed the peer's entry.
 	if !r.lookedUp.After(asked) && !r.latest.Load().HasKey(key) {
 		if !sleep(ctx, time.Until(r.lookedUp.Add(lookupInterval))) {
 			return context.Cause(ctx)
 		}
 		r.lookedUp = time.Now()
-		// Other handshakes share the result, so the peer of this one must not be able to fail the read.
+		// Other handshakes share the result, so this peer must not be able to cancel the read.
 		r.lookupErr = r.refresh(context.WithoutCancel(ctx))
 	}
 

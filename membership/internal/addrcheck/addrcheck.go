@@ -63,7 +63,8 @@ func (c *Checker) FindShared(members iter.Seq2[string, string]) {
 // has failed in several calls in a row. An address that works costs one handshake, and is not checked again. addrOf
 // returns the advertised address of a node, and reports whether the node is a member that is alive.
 func (c *Checker) DialMembers(ctx context.Context, addrOf func(id string) (string, bool)) {
-	// The map is built anew, which forgets the members that are no longer connected.
+	// failures counts the failed dials of each address, and checkOver marks one that needs no further dial. The map is
+	// built anew, which forgets the members that are no longer connected.
 	failures := make(map[advertised]int)
 	for _, p := range c.kernel.Peers() {
 		addr, alive := addrOf(p.ID)

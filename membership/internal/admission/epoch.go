@@ -8,12 +8,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// This file has the rules for a node that meets a later epoch. A collection deletes old tombstones, and begins a new
-// epoch. An invitation is a Meet or a Welcome: in.Self is the sender's entry for itself, and in.Peer is its entry for
-// this node. A ring adopts the epoch of an unrelated ring in order to merge with it; see [Adoption].
-//
-// A tombstone is an entry that puts a node out of the ring. To fence a node is to reject its data, and to send it its
-// tombstone.
+// This file has the rules for a node that meets a later epoch. It uses these terms:
+//   - A tombstone is an entry that puts a node out of the ring.
+//   - A collection deletes old tombstones, and begins a new epoch.
+//   - An invitation is a Meet or a Welcome, the two messages by which nodes come to be in one ring. in.Self is the
+//     sender's entry for itself, and in.Peer is its entry for this node.
+//   - A ring adopts the epoch of an unrelated ring in order to merge with it; see [Adoption].
+//   - To fence a node is to reject its data, and to send it its tombstone.
 
 // CatchUp decides how a node enters the epoch of an invitation.
 func (f *Facts) CatchUp(in Invitation) (v Verdict) {
@@ -64,17 +65,15 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		// Two members have collected at once, so the two epochs have the same parent. The greater epoch ID wins.
 		return rule("sibling", Switch)
 	case f.overtaken(in):
-		// The invitation seems outdated: the sender's last Hello shows it in this node's epoch, so it has changed sides
-		// since. The cases below would drop this node's tables, which cannot be undone. Ignoring the invitation is safe,
-		// because the sender repeats it if it is current after all.
+		// The sender's last Hello shows it in this node's epoch, so the invitation seems outdated. Ignoring it is safe,
+		// because the sender repeats a current one. Dropping the tables, as below, cannot be undone.
 		return rule("overtaken", Ignore)
+
+	// In the remaining cases, the tables may hold operations whose tombstones the sender's ring has deleted. Merging
+	// those operations would bring former members back.
 	case f.merelyMerged(in):
-		// In this case and the following ones, the tables may hold operations whose tombstones the sender's ring has
-		// deleted. Merging those operations would bring former members back.
-		//
-		// Here the node has not missed any collection itself. It comes from another ring, which has merged with an
-		// outdated copy of the sender's. It keeps the operations that the collections cannot have outdated, and stays a
-		// member.
+		// The node has missed no collection itself. It comes from another ring, which has merged with an outdated copy
+		// of the sender's. It stays a member, and keeps the operations that are certainly current.
 		return rule("merged-with-outdated", Salvage)
 	case in.Peer.Present(f.Policy) && !f.readmits(in.Peer):
 		// The node has stayed a member, but its tables may be outdated. It drops them, except for the entries that are

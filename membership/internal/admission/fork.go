@@ -98,9 +98,8 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 	return 2*int(side.Live) > census.Voters && census.Settles
 }
 
-// ContestInvitation decides whether to contest a Meet or Welcome, as one from the other side of a fork. The verdict is
-// normally Contest or Accept. It is Ignore if the invitation names a ring ID that both nodes have, but lacks the entry
-// of that ID, which the decision needs.
+// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork, and must be contested. The
+// verdict is Contest or Accept, or Ignore if the invitation lacks an entry that the decision needs.
 func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	defer f.Observer.Note("ContestInvitation", &v)
 	switch {
@@ -108,8 +107,8 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		// A fork needs two members of one ring. A sender without an entry for itself is standalone.
 		return rule("no-common-ring", Accept)
 	case f.incomplete(in):
-		// The missing entry may record an adoption. Without that record, the sender's later epoch looks like
-		// collections that this node has missed. The sender repeats the invitation.
+		// The invitation names a common ring ID, but lacks its entry. That entry may record an adoption, without which
+		// this node would seem to have missed collections. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	}
 
@@ -117,14 +116,13 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	// deleted none of this ring's entries.
 	same := in.Epoch.Number() == f.Ring.Epoch
 	later := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
-	next := later && f.follows(in.Epoch) // accepting would merge the deleted tombstones
-	gap := later && !next                // accepting would drop the tables
+	next := later && f.follows(in.Epoch) // one step ahead: accepting would merge the deleted tombstones
+	gap := later && !next                // further ahead: accepting would drop this node's tables
 
 	// deleted is the tombstone of this node that the sender's last collection has deleted, if any.
 	//
-	// unaffected lists those of this node's ring IDs that the sender's ring lacks, or has gained by an adoption. The
-	// sender's collections cannot have deleted anything that was written under them. There are some if this node's ring
-	// has merged an outdated copy of the sender's ring with a third ring.
+	// unaffected lists this node's ring IDs that the sender's collections cannot have touched. There are some if this
+	// node's ring has merged an outdated copy of the sender's ring with a third ring.
 	own, deleted, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
 
 	switch {
@@ -136,18 +134,16 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		// The sender's entry for this node shows it as out. Claim decides whether to contest or accept that.
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
 	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
-		// The sender has put this node out, and has already deleted the tombstone. If the sender's epoch is the next
-		// one, any tombstone that this node has not seen is a claim. In any other epoch but this node's own, the
-		// tombstone must supersede the node's whole entry.
+		// The sender has put this node out, and has already deleted the tombstone. From the next epoch, any tombstone
+		// that this node has not seen counts. From other epochs, it must supersede the node's whole entry.
 		return rule("collected", f.Claim(in.From, deleted).Action)
 	case gap && !f.Leaving && f.diverged(in):
 		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
 		// side is known.
 		return rule("diverged", Contest)
 	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):
-		// This node has missed collections (gap), and has not put the sender out. Its ring has merged with a third ring
-		// (unaffected), and its side is no self-sufficient majority without that ring's members. So it merely lags: the
-		// members that the merge has added must not make it count as a side of a fork.
+		// This node merely lags: it has not put the sender out, and its side could not stand alone without the members
+		// of the third ring. Those members must not make it count as a side of a fork.
 		return rule("merged-with-outdated", Accept)
 	case gap && in.Peer.Hash() != own.Hash():
 		// If this node merely lagged, the sender would have the same entry for it. So the sender has forgotten it or
@@ -282,8 +278,9 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 	}
 
 	// order is positive if the sender's side wins. The side with more live members wins. A tie goes to the later epoch,
-	// and then to the side with the lowest node ID. The node compares an upper bound of its own side with a lower bound
-	// of the sender's, so the larger side never moves unless a count is outdated.
+	// and then to the side with the lowest node ID.
+	//
+	// own is an upper bound and m.Side a lower bound, so the larger side never moves unless a count is outdated.
 	own := f.Census(from, nil).Most
 	order := cmp.Or(cmp.Compare(m.Side.Live, own.Live), cmp.Compare(m.Ring.Epoch, f.Ring.Epoch), cmp.Compare(own.First, m.Side.First))
 	switch {
@@ -294,7 +291,7 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		return rule("answered", Stay)
 	// The sender's side wins. The remaining cases decide whether this node may move there without an operator.
 	case m.Meeting || f.Peer(from).Requested:
-		// One of the two nodes has an explicit meeting with the other.
+		// One of the two nodes has explicitly asked to meet the other.
 		return rule("explicit", ChangeSides)
 	case m.Listed && !repeated:
 		// The sender may count members that are about to turn out to be on this side.

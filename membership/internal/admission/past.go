@@ -84,8 +84,8 @@ func (p Past) Restored() Past {
 	return p
 }
 
-// With returns p with one more exit. own is the node's last entry in the ring that it comes out of, and may be nil.
-// ringIDs are the entries of that ring's IDs, and epoch is that ring's epoch.
+// With returns p with the node's exit from one more ring. own is the node's last entry in that ring, and may be nil.
+// ringIDs are the entries that hold the ring's IDs, and epoch is the ring's epoch.
 func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint64) Past {
 	all := p.ringIDsWith(ringIDs)
 

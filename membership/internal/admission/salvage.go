@@ -80,16 +80,15 @@ func (f *Facts) horizon(in Invitation, unaffected Homes) uint64 {
 // are to survive.
 //
 // The usual result is the part of e that the kept authors have written. It is all of e if the invitation shows that the
-// other operations are still current. It is nil if there is no such part, or if keeping only the part could revive an
-// operation that the part has superseded.
+// other operations are still current. It is nil if there is no such part, or if the part is unsafe to keep.
 func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placement.Entry) *placement.Entry {
 	part := e.Only(kept)
 	if part == nil || part == e {
 		return part
 	}
 
-	// The entry also has operations of other authors. Decide between the part and the whole entry. The part is
-	// separable if each of its operations records which operations it has superseded.
+	// e also has operations of other authors. If one of those is an eviction, keep only the part, provided that it is
+	// separable: each of its operations records which operations it has superseded.
 	for dot, op := range e.Ops() {
 		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
 			return part // the whole entry could put out a member of the side that has won a fork
@@ -101,8 +100,8 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
-			// The sender still has an operation of another author that e has seen. A collection deletes a whole entry,
-			// so the sender's ring has not collected this one, and no deleted tombstone can have outdated e.
+			// A collection deletes a whole entry, and the sender still has an operation that e has seen. So the
+			// sender's ring has not collected this entry, and all of e is current.
 			return e
 		}
 	}
@@ -112,9 +111,9 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// An earlier release has written the part, without that record. The part may have superseded an operation that the
-	// sender still has. If the invitation does not show the sender's entry, drop the entry. The decision is then left
-	// to the node that the entry describes, to which the sender shows its version.
+	// An earlier release has written the part without that record, so keeping it could revive an operation that it has
+	// superseded. Drop it if the sender's entry is unknown. The node that e describes decides later, when the sender
+	// shows it that entry.
 	if !known && hasSupersededAuthor(e, kept) {
 		return nil
 	}

@@ -47,9 +47,9 @@ func (m *mirror[V]) request() (page []message.Branch) {
 	return page
 }
 
-// receive applies the items of a message, which completes the buckets in listed. A bucket is a group of items with one
-// hash, and a large one is split over several messages. If leading is set, the message is such an early part, and its
-// items are only kept for later.
+// receive applies the items of a message. A table consists of buckets, each with its own hash, and listed names the
+// buckets that the message completes. A large bucket is split over several messages. leading marks all but the last of
+// those, whose items are only set aside.
 func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 	m.loose = append(m.loose, items...)
 	if leading {
@@ -70,8 +70,7 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 		}
 		delete(m.want, at)
 
-		// Replace the bucket in a copy of the table, and compare the result with the hash that the member has
-		// announced.
+		// Replace the bucket in a copy of the table, and compare its hash with the announced one.
 		next := m.next.Clone()
 		next.SetBucket(at, byBucket[at])
 		exact := next.Branch(int(at / merkle.Fanout))[at%merkle.Fanout] == announced

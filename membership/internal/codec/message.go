@@ -159,8 +159,8 @@ func ParseMessage(data []byte) (message.Message, error) {
 		}
 	}
 
-	// The CBOR library accepts entries and records that are null, or have no ID, so checks follow each parse. cmp.Or
-	// returns the first error. The checks run even if the parse has failed, so they must tolerate a partly decoded value.
+	// The CBOR library accepts entries and records that are null, or have no ID, so checks follow each parse. They run
+	// even if the parse has failed, and cmp.Or returns the first error.
 	switch kind, body := data[0], data[1:]; kind {
 	case kindPing:
 		p, err := parse[ping](body)

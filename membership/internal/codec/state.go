@@ -59,8 +59,8 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
 
-	// Keep the first error. checkList rejects a list with a null element, or with an element that has no ID. The
-	// checks run even if decoding has failed, so they must tolerate a partly decoded state.
+	// Reject list elements that are null or have no ID. The checks run even if decoding has failed, and cmp.Or keeps
+	// the first error.
 	err = cmp.Or(err, checkEpoch(saved.Epoch), checkList(saved.Recs), checkList(saved.Entries), checkList(saved.PastRingIDs))
 	for _, x := range saved.PastExits {
 		err = cmp.Or(err, checkList([]*placement.Entry{x.Own}))
@@ -72,6 +72,7 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 		return effect.State{}, errors.New("the node's own record is missing")
 	}
 
+	// s.Past is the node's memory of its former rings, and of how it arrived in the current one.
 	s.Ring, s.Rec, s.Epoch = saved.Ring, *saved.Rec, saved.Epoch
 	s.Past.Own, s.Past.RingIDs, s.Past.Epoch = saved.PastOwn, saved.PastRingIDs, saved.PastEpoch
 	s.Past.Exits = saved.PastExits

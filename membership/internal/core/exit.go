@@ -38,8 +38,8 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 // handleNotMember merges a member's claim that this node is out. The node may still be a member after the merge, by an
 // operation that the sender has missed. It then replies with its merged entry.
 func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember, out *effect.Output) {
-	// The sender no longer trusts this node, so Disagree clears the mark that the sender replicates this node's tables.
-	// That must happen last, because the rules below read the mark to tell which side of a fork the sender is on.
+	// Stop counting the sender as a peer that shares this node's tables. Do that last, because the rules below use that
+	// status to tell which side of a fork the sender is on.
 	defer n.mesh.Disagree(from)
 	f := n.facts(now)
 	switch f.NotMember(from, m).Action {
@@ -124,7 +124,7 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	}
 
 	// The verdict says whether the node rejoins by itself, or stays out. n.changing is set if the node has evicted
-	// itself to change sides. n.notifier is the member that it is to join, or that has reported the removal.
+	// itself to change sides.
 	verdict := n.facts(now).Out(n.changing)
 	own := n.replica.Own()
 	_, op := own.Winner(n.replica.Policy())
@@ -134,7 +134,8 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	}
 	out.Emit(event)
 
-	// A node that may return rejoins through the member that has told it of the removal. host is that member, or empty.
+	// host is the member through which the node rejoins, or empty. It is n.notifier: the member that has reported the
+	// removal, or whose side the node is joining.
 	host := ""
 	if verdict.Action == admission.Rejoin && n.mesh.Peer(n.notifier).Up() {
 		host = n.notifier // other linked nodes may have been evicted together with this one
@@ -147,7 +148,7 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 		partners = append(partners, m.Node)
 	}
 
-	// n.stay holds the fields that the reset clears, including n.changing and n.weight, so the rest reads a copy.
+	// reset clears n.stay, which includes n.changing and n.weight, so copy it first.
 	before := n.stay
 	n.reset(now, effect.ErrOut, append(partners, host), out)
 	if before.changing {
@@ -158,8 +159,8 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 
 	// Start a meeting with host, unless one is in progress. It is Silent, because no caller waits for its result.
 	if host != "" && !slices.Contains(partners, host) {
-		// A Returning meeting yields to an operator's removal. A change of sides is not marked as one: an operator may
-		// have requested it, and the rules of Fork have already checked for a removal.
+		// A Returning meeting fails if an operator has removed the node. A change of sides is exempt: an operator may
+		// have requested it, and the rules for forks have already checked for a removal.
 		meetings = append(meetings, &meeting.Meeting{Ticket: n.tickets.Next(), Node: host, Silent: true, Returning: !before.changing})
 	}
 	if len(meetings) > 0 {

@@ -168,8 +168,8 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 		Ring: n.replica.Ring, Self: l.own, Recs: []*liveness.Rec{l.rec}, Pass: message.PassAll, Ack: uint64(l.ticket),
 	}
 
-	// A member in a later epoch would discard that announcement. It gets a report of the exit instead, which is marked
-	// Out and is considered in any epoch.
+	// A member is ahead if it is in a later epoch: it has deleted old tombstones that this node still has. It would
+	// discard that announcement, so it gets a report marked Out, which is valid in any epoch.
 	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
 
 	for _, p := range n.mesh.Peers() {

@@ -175,9 +175,8 @@ const turnsMax = 10
 // disabled or lack a signing key. The turns restart when a member goes down or returns. Otherwise all members whose
 // turn had passed would evict at once.
 //
-// With LeaseStays, only the first member evicts. Unless leased reports that it holds the lease, Overdue requests the
-// lease in out, and returns nothing. No lease is needed if all absent members stopped gracefully: there is no other
-// side, and one of them may still hold the lease.
+// With LeaseStays, only the first member evicts, and it needs the lease. leased reports whether it holds the lease. If
+// not, Overdue requests the lease in out, and returns nothing.
 func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops []replica.Operation) {
 	// Evict nothing unless eviction is enabled, and liveness has been stable for Config.StableAfter.
 	if !a.stable(now, 0) {
@@ -187,6 +186,8 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 	// earlier is the number of members whose turns come before this node's. It omits flapping members, which may never
 	// run for long enough to take their turns.
 	earlier := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
+
+	// If all absent members stopped gracefully, there is no other side, and one of them may still hold the lease.
 	needsLease := a.cfg.SplitBrain == LeaseStays && a.unreachable() > 0
 	if needsLease && earlier > 0 {
 		return nil

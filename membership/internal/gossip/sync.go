@@ -18,8 +18,8 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 		return
 	}
 
-	// The hash of the placement table also shows whether the peer is in this ring. A peer is unidentified until it has
-	// shown that it is in this ring. An unidentified peer is greeted, and is not synchronized.
+	// The placement table says who is a member, so its hash also shows whether the peer is in this ring. A peer that
+	// has not shown that is unidentified. It gets another Hello instead of anti-entropy.
 	standalone := d.Placement == 0 // the peer's table is empty
 	switch {
 	case standalone:
@@ -35,7 +35,7 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 
 	mine := g.replica.Digest()
 	if d.Placement == mine.Placement {
-		g.mesh.Confirm(now, p) // equal tables prove that the peer is on this node's side of any fork
+		g.mesh.Confirm(now, p) // equal tables prove that the two are on the same side of any split of the ring
 	}
 	p.Differs = message.Digest{} // d replaces any earlier digest of the peer
 	if d.Broadcasts != mine.Broadcasts {

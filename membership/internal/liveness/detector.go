@@ -178,7 +178,7 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		switch t := d.timers.take(); t.task {
 		case look:
 			d.probeSuspect(t.node, out)
-		case expire:
+		case expire: // a suspicion has timed out
 			d.expired(t.node, out)
 		case speak:
 			d.reportCrash(t.node, out)
@@ -317,8 +317,8 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if p := d.peers.byNode[r.Node]; p != nil {
 		d.peers.sort(p, r.Status) // moves the peer to the list for its new status
 		if known && r.Status == Alive {
-			// The node has refuted the evidence against it, so that is cleared. Only a link that broke during the
-			// node's current run still counts.
+			// The node is alive, so clear the evidence against it: failed probes and refused dials. A broken link still
+			// counts, unless the node has restarted since.
 			p.since, p.failures = d.now, 0
 			p.refused = false
 			p.broke = p.broke && r.sameRun(old)

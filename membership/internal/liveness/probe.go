@@ -50,9 +50,8 @@ func (d *Detector) nextTurn(out *Output) {
 	// The number of the round selects this member's target. Members that agree on the round, and monitor the same nodes,
 	// all get different targets.
 	//
-	// The loop normally ends after this member's own target. A suspect target may fail to probe its target, so this
-	// member goes on to that node too, and so on along the chain. Otherwise, when many nodes fail at once, most would be
-	// detected late.
+	// The loop normally ends after that target. If the target is suspect, it may not be probing its own target, so
+	// probe that node too, and so on. Otherwise, when many nodes fail at once, most would be detected late.
 	roundNumber := d.count() / steps
 	for hops := 1; hops <= turnMax; hops++ {
 		p := d.peers.next(d.place, roundNumber, hops)
@@ -288,8 +287,8 @@ func (d *Detector) probeOf(seq uint32) int {
 
 // handleAck completes a probe, with a direct ack or one that a helper has relayed.
 func (d *Detector) handleAck(from string, m *Ack, out *Output) {
-	// Any ack synchronizes the round clock. It also shows that this member is not cut off, so it restarts the time and the
-	// count of this member's own stalls since the last ack; see isolation.go.
+	// Any ack synchronizes the round clock, and shows that this member is not cut off. So the counts of time and of
+	// stalls without an ack start again; see isolation.go.
 	d.align(m.Round)
 	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)
@@ -309,7 +308,7 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	switch peer := d.peers.byNode[p.node]; {
 	case peer == nil:
 	case from == p.node: // a direct ack
-		// End the series of probes that were answered only through helpers (astray), and of those that got no answer.
+		// astray counts the probes in a row that were answered only through helpers, and failures the unanswered ones.
 		peer.astray, peer.failures = 0, 0
 		if p.seq == m.Seq { // the ack of a repeated ping would give a false round-trip time
 			d.measure(peer, d.now-p.began)

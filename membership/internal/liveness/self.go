@@ -61,11 +61,10 @@ func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 // learnOfSelf handles a gossiped record r that has this member's own ID. It ignores r unless r is newer than the
 // member's own record.
 //
-// Records of one ID are ordered first by epoch, which counts the member's runs. The process's UID comes next, then
-// whether the status is Left, and only then the incarnation; see [Rec.Newer].
+// The member normally publishes a record that is newer still, so that the others discard r. If it no longer claims the
+// ID, it stores r instead, and stored reports that.
 //
-// The member normally publishes a record that is newer still, so that the others discard r. It stores r instead if it
-// no longer claims the ID, and stored reports that.
+// Records are ordered by epoch, which counts the member's runs, and within a run by incarnation; see [Rec.Newer].
 func (d *Detector) learnOfSelf(r *Rec, out *Output) (stored bool) {
 	if !r.Newer(d.self) {
 		return false

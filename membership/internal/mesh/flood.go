@@ -14,9 +14,10 @@ const newcomerFor = linkDelayMax + 2
 
 // FloodLinks returns the peers to which a flood goes. A flood is gossip that every member forwards.
 //
-// In a full mesh, the result is every linked member. In a sparse mesh it is normally the neighbors, the former
-// neighbors whose links have yet to be dropped, and the newcomers. That omits the links that calls and indirect probes
-// have opened, of which there may be one to every member.
+// In a full mesh, the result is every linked member. A large ring has a sparse mesh, in which each node keeps links to
+// only a few neighbors. The result is then normally the neighbors, the former neighbors whose links are still open, and
+// the members that have just joined or returned (newcomers). It omits the links that calls and indirect probes have
+// opened, of which there may be one to every member.
 //
 // The neighbors include the node's successor on each of several circles that order all members. If successors is
 // positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
@@ -48,7 +49,7 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 			return !slices.Contains(next, p.ID)
 		}
 
-		// A kept peer that is not wanted is a former neighbor. Its link stays open until membership is stable.
+		// A wanted peer is a neighbor. A kept peer that is not wanted is a former neighbor.
 		return !p.wanted() && !p.kept()
 	}
 

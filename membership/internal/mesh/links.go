@@ -77,7 +77,8 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	m.peers.active.add(p)
 	p.since = now // linkChangeDue limits the delay of the link from this time
 
-	// A member without a record may have been forgotten and inserted again, so its link must earn trust anew.
+	// A member without a record may have been forgotten and inserted again. So no longer assume that it has this node's
+	// tables.
 	if !m.replica.Seen(id) {
 		m.Disagree(id)
 	}
@@ -86,8 +87,8 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	case p.Up() || p.kept(): // there is nothing to dial
 		m.keep(p, out)
 
-		// A linked peer that has not shown this ring may not know that it is a member. The ticket 0 marks a Welcome
-		// that answers no Meet.
+		// A linked peer that has not shown that it is in this ring may not know that it is a member. Tell it with a
+		// Welcome. The ticket 0 marks that message as unsolicited.
 		if p.Up() && p.Unidentified {
 			m.Welcome(id, 0, out)
 		}
@@ -236,8 +237,8 @@ func (m *Mesh) DialEntryAddr(u replica.Member, out *effect.Output) {
 func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Output) {
 	id := c.New.Node
 
-	// A record's epoch identifies a run of the node. A node that changes sides in a fork begins a new run, and must no
-	// longer count as being on the other side.
+	// A record's epoch identifies a run of the node. After a partition in which both sides evicted each other (a fork),
+	// a node begins a new run to change sides. It must then no longer count as being on the other side.
 	if c.Old == nil || c.Old.Epoch != c.New.Epoch {
 		m.forgetFork(id)
 	}

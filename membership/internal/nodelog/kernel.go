@@ -53,14 +53,9 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 
-	// A record that is still queued when the program exits is lost. So the caller waits until these warnings and errors
-	// are written:
-	//
-	// - essential: lost casts, or a crash;
-	// - ofProgram: a fault of one of the program's servers;
-	// - ofSettings: a warning about no particular peer, server or pool, which concerns the configuration.
-	//
-	// All other records are only queued, so that a slow log delays neither links nor gossip.
+	// A queued record is lost if the program exits. So wait for the important warnings and errors: the essential ones,
+	// and those about the program's servers or the settings. Only queue the others, so that a slow log delays neither
+	// links nor gossip.
 	ofProgram := server != "" && server != h.gossip
 	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == "" && pool == ""
 	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {

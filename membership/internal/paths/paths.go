@@ -155,9 +155,9 @@ func (t *Tracker) DialFailed(e transport.Event) {
 		return
 	}
 
-	// The first failure begins a series, and so does the first one after the member has restarted (a new epoch). The
-	// member is reported once, when the series has lasted long enough. A suspect member is not reported, because it may
-	// have failed.
+	// The first failure begins a series, and so does the first after a restart of the member, which changes its epoch.
+	// Report the member once the series has lasted long enough. A suspect member is not reported, because it may be
+	// dead.
 	p, wait := t.pathToLocked(e.Node), unreachableAfter*t.cfg.Period
 	switch {
 	case p.failing.IsZero() || p.epoch != r.Epoch:

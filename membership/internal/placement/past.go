@@ -93,8 +93,8 @@ func (e *Entry) Separable(author func(actor string) bool) bool {
 // Only returns the part of the entry that the selected authors have written. The result is nil if the entry has no
 // operation of theirs. If it has only their operations, the result is the entry itself, with its whole history.
 //
-// If the entry is [Entry.Separable], the part is the merge of those operations as they were written. Otherwise the
-// operations are assumed to have superseded the earlier operations of the selected authors, and no others.
+// If the entry is [Entry.Separable], the part supersedes exactly what its operations did when they were written.
+// Otherwise it supersedes only the earlier operations of the selected authors.
 func (e *Entry) Only(author func(actor string) bool) *Entry {
 	var kept []vectorclock.Dot
 	ops := make(map[vectorclock.Dot]Op)
@@ -110,8 +110,8 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 		return e
 	}
 
-	// An author may have several operations in the entry. supersededBy needs the lowest dot of each author first, and the
-	// calls of Put below must be in the order of the counters.
+	// An author may have several operations in the entry. supersededBy and Put both need them in the order of their
+	// counters.
 	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
 
 	// Write the kept operations again, on top of the operations that they have superseded. Put assigns the author's

@@ -29,7 +29,8 @@ type Effect struct {
 func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, members []membership.Member) (e Effect, err error) {
 	removed := func(m membership.Member) bool { return slices.Contains(x.Remove, m.ID) }
 
-	// A store whose nodes are all down cannot report. Note each such store from which x removes a node.
+	// A store whose nodes are all down cannot report, and is known only from their metadata (the announcers). Note each
+	// such store from which x removes a node.
 	announcers := Announcers(members)
 	for _, name := range Unavailable(members, stores) {
 		// The store's replication factor is unknown, and the layout's would mislead. 0 means that none is known.
@@ -39,8 +40,8 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		}
 	}
 
-	// Check every store for the dangers of a removal. Replicas describes only the store with the most copies: shown is
-	// its ring, rule is its placement rule, and most is its number of copies. Without a store, shown is the whole ring.
+	// Check every store for the dangers of a removal. Also find the store with the most copies, which e.Replicas
+	// describes. shown is its ring, or the whole ring if there is no store.
 	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
@@ -48,8 +49,8 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 			continue
 		}
 
-		// before is the store's part of the ring: its nodes before and after any handoff in progress, and the members that
-		// have reported on it. x.within(before, ring) omits the changes to members outside that part.
+		// before is the store's part of the ring: its nodes before and after any handoff in progress, and the members
+		// that run it. x.within omits the changes to other members.
 		before, err := subring(ring, slices.Concat(s.Nodes, s.NextNodes, s.Runners))
 		if err != nil {
 			return e, err

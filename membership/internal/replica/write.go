@@ -46,8 +46,8 @@ func (r *Replica) Known(id string) *placement.Entry {
 	return e
 }
 
-// Prepare returns the entries that result from ops, as this node's operations in the ring that it
-// is in, or enters with the given reserved entries. It does not change the table.
+// Prepare returns the entries that result from ops, written as this node's operations. It does not change the table. If
+// the node is entering a ring, reserved holds the entries with that ring's IDs and settings.
 func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.Entry) ([]*placement.Entry, error) {
 	if err := r.maySign(ops); err != nil {
 		return nil, err
@@ -60,13 +60,14 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 	for i, o := range ops {
 		o.Op.By = r.ID
 
-		// An operation that makes a node a member records which of the node's processes it admits.
+		// An admission records the earliest start time of the processes that it covers. That later decides between two
+		// processes with the same ID.
 		if o.Op.Kind == placement.Present && placement.IsNode(o.ID) {
 			o.Op = o.Op.Admitting(r.admitted(now, o))
 		}
 
-		// Also supersede the tombstone that the last collection has deleted, if any. That tombstone returns if this
-		// epoch loses to a concurrent one.
+		// Also supersede any tombstone that the last collection has deleted. If two members have collected at once,
+		// this collection may be undone, and the tombstone would return.
 		known := placement.Merge(o.Known, r.Epoch.Tomb(o.ID))
 		if placement.IsNode(o.ID) {
 			// Record what the operation supersedes, so that [placement.Entry.Only] can separate it from concurrent ones.
@@ -75,8 +76,8 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 		entries[i] = r.Author.Write(now, known, o.ID, o.Op)
 	}
 
-	// An entry can be unauthorized although this node has signed it. Only a later operation may supersede an operator's,
-	// and none is later if the operator has used the maximum timestamp.
+	// Even a signed entry can be unauthorized. It must be later than the operator's operation that it supersedes, which
+	// is impossible if that has the maximum timestamp.
 	for _, e := range entries {
 		if !r.Authorized(e) {
 			return nil, fmt.Errorf("other members would reject the change as unauthorized: %w", effect.ErrUnsigned)

@@ -22,7 +22,7 @@ type Attempt struct {
 	Addr    string
 	Recheck bool // the meeting is to be skipped if the address leads to a live member
 
-	at     *address
+	at     *address // the machine's state for Addr
 	number uint64
 	sample bool
 }
@@ -107,9 +107,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	wasOnlyNode := m.isOnlyNode(now) // read first, because this attempt may change the answer
 	m.release(a)
 
-	// The first search, which begins when the node starts, ends early once no seed can still answer. checkSeeds
-	// therefore waits for each address that is being dialed or is queued, unless the address is in m.tried. An attempt
-	// counts as a try only if it ends after the node has reached a member.
+	// The node's first search ends early once every address has been tried; see checkSeeds. Only an attempt that ends
+	// after the node has reached a member counts as a try.
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
@@ -117,10 +116,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		m.filter = nil
 	}
 
-	// A node that is out of its ring may refer the caller to another address. An address without a seed came from such
-	// a referral. Its own referral is not followed, so that referrals cannot form a loop.
-	//
-	// a.at is the machine's state for the attempt's address. The rest of this function applies only to a seed's address.
+	// A node that is out of its ring may refer the caller to another address, which then has no seed. Record nothing
+	// about such an address, and do not follow its own referral, so that referrals cannot form a loop.
 	if a.at.seed == nil {
 		return
 	}
@@ -128,8 +125,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		m.queue = slices.Insert(m.queue, 0, &address{addr: referral.Addr})
 	}
 
-	// Record whether the address leads to this node. Attempts at one address overlap, and one that a load balancer has
-	// sent to a dead backend ends long after the later ones. So only the newest attempt that has ended counts.
+	// Record whether the address leads to this node. Attempts at one address overlap, and an old one may end last, so
+	// only the newest that has ended counts.
 	if a.number > a.at.ended {
 		a.at.ended = a.number
 
@@ -139,16 +136,15 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		a.at.self = o.Self || keepsSelf
 	}
 
-	// An alias is an address that differs from the one that its node advertises. It may belong to a load balancer, so
-	// it is sampled: dialed repeatedly, to find the other nodes behind it. An address is sampled only while it is
-	// listed, which means that the latest lookup of its seed has returned it.
+	// An alias is an address that its node does not advertise. It may belong to a load balancer, so it is sampled:
+	// dialed repeatedly, to find the other nodes behind it.
 	alias := o.Self && a.Addr != m.cfg.Addr
 	if o.Err == nil && o.Rec != nil {
 		// The address has led to a member. nextQueued dials the address less often while that member is live.
 		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}
 		alias = o.Rec.Addr != a.Addr
 	}
-	if alias && a.at.listed {
+	if alias && a.at.listed { // the seed's latest lookup still returns the address
 		m.sampling.add(now, a.at)
 	}
 }

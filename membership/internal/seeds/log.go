@@ -94,7 +94,7 @@ func (s *seeker) logResult(ctx context.Context, r seedResult) {
 // trackRejection records whether an attempt was rejected, and reports whether a warning is due. A warning is due if the
 // address has rejected this node for longer than a restart would explain, and no warning about it was logged recently.
 func (s *seeker) trackRejection(r seedResult, alone bool) bool {
-	// Any outcome other than these three kinds of rejection ends the address's series.
+	// A series of rejections ends with any outcome other than the following three.
 	inHandshake := errors.Is(r.err, transport.ErrRefused) || errors.As(r.err, new(*transport.StatusError))
 	inMeeting := errors.Is(r.err, effect.ErrOtherRing) || errors.Is(r.err, effect.ErrFull) || errors.Is(r.err, effect.ErrOut)
 

@@ -191,7 +191,6 @@ func (s *Store) load() (Found, error) {
 	}
 	s.seq = best.seq
 
-	// checkOther warns unless the other file holds the state just before the best one.
 	return Found{State: best.state, Seq: best.seq, Warning: checkOther(best, other)}, nil
 }
 
