@@ -135,7 +135,8 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
 	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
 		// The sender has put this node out, and has already deleted the tombstone. From the next epoch, any tombstone
-		// that this node has not seen counts. From other epochs, it must supersede the node's whole entry.
+		// that this node has not seen counts. From this node's own epoch, none does. From any other epoch, the
+		// tombstone must supersede the node's whole entry.
 		return rule("collected", f.Claim(in.From, deleted).Action)
 	case gap && !f.Leaving && f.diverged(in):
 		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
@@ -264,6 +265,9 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 
 // Fork decides whether a node gives up its ring for the ring of the sender of a Fork message. repeated reports whether
 // the fork has been known on this link for long enough to trust the sender's count of its side.
+//
+// m.Side is that count, and m.Peer is the sender's entry for this node. m.Reply is set if the message answers a Fork of
+// this node. A reply is not answered, so that the exchange ends.
 func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 	defer f.Observer.Note("Fork", &v)
 
@@ -306,7 +310,8 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		// The sender's ring no longer lists this node, but the node is configured to rejoin after an eviction.
 		return rule("readmit", ChangeSides)
 	case f.present(from):
-		// The sender is a member of this node's ring too, so this side has begun to move.
+		// The sender is on the winning side, and this node's ring still lists it. This node takes that as a sign that
+		// its own side has begun to move, and follows.
 		return rule("following", ChangeSides)
 	}
 

@@ -100,8 +100,8 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 	theirs, known := in.entry(f.ID, e.Key())
 	for dot := range theirs.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
-			// A collection deletes a whole entry, and the sender still has an operation that e has seen. So the
-			// sender's ring has not collected this entry, and all of e is current.
+			// The sender still has an operation that e has seen, by an author that is not kept. A collection deletes a
+			// whole entry, so the sender's ring has not collected this one, and all of e is current.
 			return e
 		}
 	}
@@ -111,9 +111,12 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// An earlier release has written the part without that record, so keeping it could revive an operation that it has
-	// superseded. Drop it if the sender's entry is unknown. The node that e describes decides later, when the sender
-	// shows it that entry.
+	// An earlier release has written the part, and has not recorded what it superseded. That matters only if e has
+	// superseded all operations of an author that is not kept. The part would forget them, so one that the sender still
+	// has could become current again.
+	//
+	// If the sender's entry is known, the loop above has ruled that out, and the part is safe. If it is unknown, drop
+	// the entry. The node that e describes decides later, when the sender shows it that entry.
 	if !known && hasSupersededAuthor(e, kept) {
 		return nil
 	}

@@ -176,7 +176,8 @@ const turnsMax = 10
 // turn had passed would evict at once.
 //
 // With LeaseStays, only the first member evicts, and it needs the lease. leased reports whether it holds the lease. If
-// not, Overdue requests the lease in out, and returns nothing.
+// not, Overdue requests the lease in out, and returns nothing. Neither restriction applies if all absent members
+// stopped gracefully.
 func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops []replica.Operation) {
 	// Evict nothing unless eviction is enabled, and liveness has been stable for Config.StableAfter.
 	if !a.stable(now, 0) {

@@ -64,7 +64,8 @@ func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
 // The member normally publishes a record that is newer still, so that the others discard r. If it no longer claims the
 // ID, it stores r instead, and stored reports that.
 //
-// Records are ordered by epoch, which counts the member's runs, and within a run by incarnation; see [Rec.Newer].
+// Records are ordered by epoch, which counts the member's runs, and then by the process's UID. Within a run, the status
+// Left wins over any incarnation. Otherwise the higher incarnation wins; see [Rec.Newer].
 func (d *Detector) learnOfSelf(r *Rec, out *Output) (stored bool) {
 	if !r.Newer(d.self) {
 		return false
