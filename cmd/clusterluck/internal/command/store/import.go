@@ -163,16 +163,32 @@ func roundTrip(ctx context.Context, t target) time.Duration {
 	return shortest
 }
 
-// write imports one key. It waits up to requestTimeout for an overloaded store.
+// write imports one key.
 func (im *importer) write(ctx context.Context, t target, k exportedKey) error {
-	for giveUp := time.Now().Add(requestTimeout); ; {
+	err := im.outlastOverload(ctx, func() error {
 		count, err := im.attempt(ctx, t, k.Entry)
-		switch {
-		case err == nil:
+		if err == nil {
 			count.Add(1)
-			return nil
-		case !errors.Is(err, replicated.ErrOverloaded) || time.Now().After(giveUp):
-			return fmt.Errorf("line %d: key %s: %w", k.line, textfile.Excerpt(k.Key), err)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("line %d: key %s: %w", k.line, textfile.Excerpt(k.Key), err)
+	}
+	return nil
+}
+
+// outlastOverload repeats a step while an overloaded store refuses it. It gives up once the whole import has made no
+// progress for requestTimeout. A slow store can refuse one key many times in a row, while it accepts the others.
+func (im *importer) outlastOverload(ctx context.Context, step func() error) error {
+	lastCounts, lastProgress := im.counts(), time.Now()
+	for {
+		err := step()
+		if counts := im.counts(); counts != lastCounts {
+			lastCounts, lastProgress = counts, time.Now()
+		}
+		if !errors.Is(err, replicated.ErrOverloaded) || time.Since(lastProgress) > requestTimeout {
+			return err
 		}
 		if err := cli.Wait(ctx, overloadPause); err != nil {
 			return err
