@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -33,6 +34,28 @@ func TestFoldLimitsThePagesOfACommit(t *testing.T) {
 		if growth := open(t, dir).UsedBytes() - before; growth > keys*valueSize/5 {
 			t.Errorf("%s have enlarged a file of %d bytes by %d", name, before, growth)
 		}
+	}
+}
+
+// Each fold rewrites the large neighbors of its entries, so early folds would write them many times.
+func TestLargeNeighborsDoNotFillALog(t *testing.T) {
+	const keys, valueSize = 100, 10_000
+	s := open(t, t.TempDir())
+	large := make(entries)
+	for i := range keys {
+		large[fmt.Sprint("key", i)] = make([]byte, valueSize)
+	}
+	ok(t, s.Write(large))
+	s.ShrinkLogs()
+	ok(t, s.Write(entries{"first": {1}})) // creates the logs
+
+	var commits atomic.Int32
+	s.AroundCommits(func() { commits.Add(1) })
+	for i := range keys {
+		ok(t, s.Write(entries{fmt.Sprint("key", i, "small"): {1}}))
+	}
+	if commits.Load() > 0 {
+		t.Error("a fold has begun, although the frames fill only a part of the log, and the volume has room")
 	}
 }
 
