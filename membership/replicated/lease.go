@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -26,8 +27,12 @@ const (
 	// usualLease is the length of a lease, unless the member's last write has shown that it needs a longer one.
 	usualLease = 500 * time.Millisecond
 
-	// byteTime lengthens the lease of a large value, which would be costly to send again.
-	byteTime = 2 * time.Microsecond
+	// byteTime lengthens the lease of a write that is large, or that may wait behind others on a slow link. If such a
+	// write lapsed, its second attempt would lengthen that queue. With the margin of a lease, it allows for 1 Mbit/s.
+	byteTime = 5 * time.Microsecond
+
+	// pingSize is the size from which a caller without a reading first asks for one, rather than send a write twice.
+	pingSize = 4 << 10
 
 	// maxDrift is the inverse of the share by which a member's clock may run slower than its caller's.
 	maxDrift = 1000
@@ -62,8 +67,17 @@ func (q keyRequest) replacesAll(op string) bool {
 	return op == opSet || op == opClear || op == opImport && q.Overwrite
 }
 
+// leases holds what a caller needs to choose its leases. The zero value is ready to use.
+type leases struct {
+	clocks  memberNotes[memberClock] // by the member's server
+	sending atomic.Int64             // the bytes of the values in flight to all members, which may share a link
+}
+
 // forward sends one of keyOps. It gives the request a lease if it needs one, and repeats it while that lapses.
 func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply, error) {
+	size := int64(q.size())
+	g.sending.Add(size)
+	defer g.sending.Add(-size)
 	if !q.replacesAll(op) {
 		return g.ask(ctx, answerTimeout, op, q)
 	}
@@ -72,8 +86,14 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 	if err := l.err(); err != nil {
 		return keyReply{}, err // the lease would let the call go on
 	}
+	if size >= pingSize && g.clocks.get(g.ref).received.IsZero() {
+		if _, err := g.ask(ctx, answerTimeout, eventPing, struct{}{}); err != nil {
+			return keyReply{}, err
+		}
+	}
+
 	for {
-		reply, err := g.sendLeased(l, op, q)
+		reply, err := g.sendLeased(ctx, op, q)
 		if !reply.Lapsed {
 			return reply, err
 		}
@@ -84,23 +104,20 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 }
 
 // sendLeased makes one attempt. It returns with the member's answer, or once the lease has ended.
-func (g gateway) sendLeased(l limit, op string, q keyRequest) (keyReply, error) {
+func (g gateway) sendLeased(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	sent := time.Now()
-	lease, end := g.clocks.get(g.ref).grant(sent, l.end(), q.size())
+	deadline := limit{ctx, sent.Add(answerTimeout)}.end()
+	lease, end := g.clocks.get(g.ref).grant(sent, deadline, g.sending.Load())
 	q.Lease = &lease
 
-	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait.
-	call, cancel := context.WithCancelCause(context.WithoutCancel(l.ctx))
+	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait. The caller's
+	// deadline still applies, because no lease outlasts it.
+	call, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
-	stop := context.AfterFunc(l.ctx, func() { time.AfterFunc(time.Until(end), func() { cancel(l.ctx.Err()) }) })
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(time.Until(end), func() { cancel(ctx.Err()) }) })
 	defer stop()
 
-	// The caller's deadline still applies, because no lease outlasts it.
-	timeout := answerTimeout
-	if deadline, ok := l.ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline))
-	}
-	reply, err := g.call[keyReply](call, timeout, op, q)
+	reply, err := g.call[keyReply](call, time.Until(deadline), op, q)
 	switch {
 	case err == nil:
 		g.noteClocks(reply.Clocks, time.Since(sent))
@@ -125,16 +142,16 @@ func (g gateway) noteClocks(reading *clockReading, writeTime time.Duration) {
 	}
 }
 
-// grant returns the end of a lease for a write of size bytes that begins now, on the member's clocks and on the
-// caller's. The lease does not outlast the deadline. Without a reading it has already ended, and only a write that
-// removes nothing can succeed.
-func (c memberClock) grant(now, deadline time.Time, size int) (clockReading, time.Time) {
+// grant returns the end of a lease for a write that begins now, on the member's clocks and on the caller's. sending is
+// the number of bytes in flight, with those of the write. The lease does not outlast the deadline. Without a reading it
+// has already ended, and only a write that removes nothing can succeed.
+func (c memberClock) grant(now, deadline time.Time, sending int64) (clockReading, time.Time) {
 	if c.received.IsZero() {
 		return clockReading{}, now
 	}
 
 	// The lease must cover the write, and the drift by which it ends earlier on the member.
-	needed := max(c.writeTime, time.Duration(size)*byteTime) + now.Sub(c.received)/maxDrift
+	needed := max(c.writeTime, time.Duration(sending)*byteTime) + now.Sub(c.received)/maxDrift
 	end := now.Add(min(max(usualLease, needed*3/2), deadline.Sub(now)))
 
 	passed := end.Sub(c.received)

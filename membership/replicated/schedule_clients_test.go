@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
-
-	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 // An impatience is the way in which a caller gives up.
@@ -59,7 +57,7 @@ func (s *schedule) popularKey(ctx context.Context, id string) (end func()) {
 		if s.frontEnds[client] == nil {
 			s.frontEnds[client] = s.addClient(client)
 		}
-		s.delayLink(client, transporttest.Any, pick(s.rng, []time.Duration{1, 30, 150, 600})*ms)
+		s.limitUplink(client, pick(s.rng, []time.Duration{1, 30, 150, 600})*ms, pick(s.rng, []int{0, 0, 100_000, 1_000_000}))
 		ids, stores = append(ids, client), append(stores, s.frontEnds[client])
 	}
 
@@ -76,7 +74,7 @@ func (s *schedule) popularKey(ctx context.Context, id string) (end func()) {
 	}
 	return func() {
 		for _, client := range ids {
-			s.delayLink(client, transporttest.Any, 0)
+			s.limitUplink(client, 0, 0)
 		}
 	}
 }

@@ -34,9 +34,12 @@ const (
 // siblings, so they must fit in [MaxSize] together.
 func memberShare(size int) int { return min(max(size, keyCapacity/writesPerKey), keyCapacity) }
 
-// overwriteShare returns the share of a client's Set or Clear. Twice [MaxSize] may be in flight. More would only
-// delay the newest value in the connection.
-func overwriteShare(size int) int { return max(size/2, keyCapacity/overwritesPerKey) }
+// overwriteShare returns the share of a client's Set or Clear. Many small values may be in flight, as long as they
+// have at most an eighth of [MaxSize] together. Larger ones get the limit of a member. A write in the connection can
+// no longer be replaced by a later one, so more of them would only fill a slow link with outdated values.
+func overwriteShare(size int) int {
+	return min(max(size*writesPerKey, keyCapacity/overwritesPerKey), memberShare(size))
+}
 
 // turns holds the queues of the keys that have writes. The zero value is ready to use.
 type turns struct {

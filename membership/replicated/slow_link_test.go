@@ -1,0 +1,87 @@
+package replicated
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// limitUplink gives the messages from a client to each member a delay, and a bandwidth in bytes per second.
+func (c *cluster) limitUplink(client string, delay time.Duration, rate int) {
+	c.Network().Change(client, transporttest.Any, func(f *transporttest.Faults) {
+		f.DelayMin, f.DelayMax, f.Rate = delay, delay, rate
+	})
+}
+
+// A write that outlasts its lease is sent again, which lengthens the queue on a busy link.
+func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
+	tests := []struct {
+		name                      string
+		keys, callers, size, rate int
+	}{
+		{"a client's first write", 1, 1, 1_000_000, 350_000},
+		{"a few large values", 32, 16, 200_000, 500_000},
+		{"many values", 96, 48, 50_000, 600_000},
+	}
+	for _, tt := range tests {
+		scenario(t, 3, func(c *cluster) {
+			for i := range tt.keys {
+				c.ok(c.store("n1").Set(c.Context(), fmt.Sprint("k", i), nil))
+			}
+			client := c.addClient("client")
+			c.WaitAgree()
+			c.limitUplink("client", 15*ms, tt.rate)
+
+			var callers sync.WaitGroup
+			for first := range tt.callers {
+				callers.Go(func() {
+					for i := first; i < tt.keys; i += tt.callers {
+						if err := client.Set(c.Context(), fmt.Sprint("k", i), make([]byte, tt.size)); err != nil {
+							c.Errorf("%s: %v", tt.name, err)
+						}
+					}
+				})
+			}
+			callers.Wait()
+
+			sent := 0
+			for _, member := range []string{"n1", "n2", "n3"} {
+				sent += c.Network().Stats("client", member).Bytes
+			}
+			if values := tt.keys * tt.size; sent > values*11/10 {
+				c.Errorf("%s: the client has sent %d bytes for %d bytes of values", tt.name, sent, values)
+			}
+		})
+	}
+}
+
+// Sets that wait in the client can replace each other, but those in the connection cannot.
+func TestPopularKeyDoesNotFillASlowLink(t *testing.T) {
+	for size, timeout := range map[int]time.Duration{16 << 10: 700 * ms, 64 << 10: 2 * time.Second} {
+		scenario(t, 3, func(c *cluster) {
+			client := c.addClient("client")
+			c.ok(client.Set(c.Context(), "k", nil))
+			c.limitUplink("client", 60*ms, 1_250_000)
+
+			var slow atomic.Int32
+			var callers sync.WaitGroup
+			for range 100 {
+				callers.Go(func() {
+					for range 3 {
+						if err := client.Set(c.within(timeout), "k", make([]byte, size)); err != nil {
+							slow.Add(1)
+						}
+					}
+				})
+			}
+			callers.Wait()
+			if n := slow.Load(); n > 0 {
+				c.Errorf("%d Sets of %d bytes have failed, or taken over %v", n, size, timeout)
+			}
+		})
+	}
+}
