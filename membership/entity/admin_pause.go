@@ -15,7 +15,7 @@ import (
 const claimRenewal = pause.ClaimTime / 5
 
 // PauseTemporarily is like [Admin.Pause] for the duration of a task, such as an import. Pass the context of the whole
-// task: the task counts as running until ctx ends, or until it calls resume.
+// task: the task counts as running until ctx ends, until it calls resume, or until [Admin.Resume] is called.
 //
 // The function resume ends the pause, unless another task is still running, or Pause was called before or since. It waits
 // up to 10 s to learn whether another task has been killed. It is valid after an error too, and has the errors of
@@ -36,7 +36,7 @@ func (a Admin) PauseTemporarily(ctx context.Context, kind string) (resume func(c
 	}, err
 }
 
-// renewPause tells the hosts that the owner in q is running, until ctx ends.
+// renewPause tells the hosts that the owner in q is running, until ctx ends or an operator revokes its claim.
 func (a Admin) renewPause(ctx context.Context, q admin.Request) {
 	for renewals := time.Tick(claimRenewal); ; {
 		select {
@@ -45,8 +45,11 @@ func (a Admin) renewPause(ctx context.Context, q admin.Request) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimRenewal)
-		_, _ = a.do(ctx, admin.RenewPauseEvent, q) // the task's own requests report an outage
+		r, _ := a.do(ctx, admin.RenewPauseEvent, q) // the task's own requests report an outage
 		cancel()
+		if r.Count > 0 {
+			return // a host that starts later would accept the revoked claim
+		}
 	}
 }
 

@@ -203,6 +203,46 @@ func TestTemporaryPauseEndsOnlyIfItIsTheOnlyOne(t *testing.T) {
 	}
 }
 
+// A task that has failed keeps its pause, and its process goes on running.
+func TestResumeEndsTheClaimsOfTemporaryPauses(t *testing.T) {
+	for _, wait := range []time.Duration{0, time.Minute} {
+		t.Run(wait.String(), func(t *testing.T) {
+			withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				_, err := b.admin().PauseTemporarily(t.Context(), "account")
+				b.succeed(err)
+				b.resume()
+				elapse(wait)
+				b.runPausingTask("n1", 5*time.Second, false)
+				b.wantPaused(false, "after the next task")
+
+				b.addHostAndAwaitRenewals("n3")
+				b.runPausingTask("n1", 0, false)
+				b.wantPaused(false, "with a host that has not seen the resumption")
+			})
+		})
+	}
+}
+
+func TestNewHostLearnsTheClaimOfARunningTask(t *testing.T) {
+	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		resume, err := b.admin().PauseTemporarily(t.Context(), "account")
+		b.succeed(err)
+		b.addHostAndAwaitRenewals("n3")
+		b.runPausingTask("n1", 0, false)
+		b.wantPaused(true, "while the first task runs")
+		b.succeed(resume(t.Context()))
+		b.wantPaused(false, "after the last task")
+	})
+}
+
+// addHostAndAwaitRenewals starts a host on a new node, and waits until each running task has renewed its claim.
+func (b *bank) addHostAndAwaitRenewals(id string) {
+	newcomer := b.Add(id)
+	b.succeed(newcomer.Meet(b.t.Context(), b.Node("n1").Addr()))
+	b.start(newcomer)
+	elapse(pause.ClaimTime / 2)
+}
+
 // The store must not take the second pause for a sign that delivery has resumed in between.
 func TestPauseDuringAnImportSkipsNoMessage(t *testing.T) {
 	var messages []entity.Item[any]

@@ -12,7 +12,8 @@ import (
 // ReloadPauseEvent makes the hosts of a kind read its pause from their store.
 const ReloadPauseEvent = "reload-pause"
 
-// RenewPauseEvent renews the claim of Request.Name to a temporary pause.
+// RenewPauseEvent renews the claim of Request.Name to a temporary pause. Reply.Count is positive if an operator has
+// revoked the claim.
 const RenewPauseEvent = "renew-pause"
 
 // toAllTimed forwards a request to every member, with the time that orders it among others.
@@ -28,13 +29,15 @@ func (g *Gateway) toAllTimed(ctx context.Context, event string, q Request) (Repl
 }
 
 func (h *Host) handlePause(ctx context.Context, q Request) (Reply, error) {
-	_, _ = h.handleRenewPause(ctx, q) // it cannot fail
+	if h.Pause != nil && q.Name != "" {
+		h.Pause.Claim(q.Name)
+	}
 	return Reply{}, h.setPaused(ctx, true, q)
 }
 
 func (h *Host) handleRenewPause(_ context.Context, q Request) (Reply, error) {
-	if h.Pause != nil && q.Name != "" {
-		h.Pause.Claim(q.Name)
+	if h.Pause != nil && q.Name != "" && !h.Pause.RenewClaim(q.Name) {
+		return Reply{Count: 1}, nil
 	}
 	return Reply{}, nil
 }
@@ -42,7 +45,11 @@ func (h *Host) handleRenewPause(_ context.Context, q Request) (Reply, error) {
 // handleResume leaves a temporary pause to its other owners. Reply.Count is 1 if the caller must ask again, because none
 // of them has renewed its claim since the caller's first request. They may have been killed.
 func (h *Host) handleResume(ctx context.Context, q Request) (Reply, error) {
-	if h.Pause != nil && q.Name != "" {
+	switch {
+	case h.Pause == nil: // setPaused reports it
+	case q.Name == "": // an operator overrides all tasks
+		h.Pause.RevokeClaims()
+	default:
 		switch age := h.Pause.Disclaim(q.Name); {
 		case age < min(q.Age, pause.ClaimTime):
 			return Reply{}, nil
