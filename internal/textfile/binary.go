@@ -23,18 +23,21 @@ const (
 	// A key that Java has serialized has up to four.
 	headerSize     = 16
 	headerControls = 4
+
+	// paddedHeaderSize is the size of a header that may consist mostly of NULs, as in a tar archive.
+	paddedHeaderSize = 512
 )
 
 // RefuseBinary returns an error if the data that starts with head is compressed or binary, which
 // includes UTF-16 that has not been converted. It accepts text in a single-byte encoding, and text with a
-// few stray bytes, such as a list with some binary keys.
+// few stray bytes, such as a list with some binary keys, or with a hole that a crash has left.
 func RefuseBinary(head []byte) error {
 	if format := Compression(head); format != "" {
 		return fmt.Errorf("the input is compressed with %s; decompress it first", format)
 	}
 
 	// An archive may hold nothing but plain text after its header.
-	sample, header := head[:min(len(head), HeadSize)], head[:min(len(head), headerSize)]
+	sample, header := shrinkHoles(head[:min(len(head), HeadSize)]), head[:min(len(head), headerSize)]
 	if controls(header) > headerControls && isBinary(header) {
 		return errBinary
 	}
@@ -49,6 +52,17 @@ func RefuseBinary(head []byte) error {
 }
 
 var errBinary = errors.New("the input is binary data, or UTF-16 without a byte order mark; export it as UTF-8 text")
+
+// shrinkHoles replaces each run of NULs after the first paddedHeaderSize bytes with one NUL. A hole of any length then
+// damages only one line. It does not modify sample.
+func shrinkHoles(sample []byte) []byte {
+	if len(sample) <= paddedHeaderSize {
+		return sample
+	}
+	sample = bytes.Clone(sample)
+	rest := slices.CompactFunc(sample[paddedHeaderSize:], func(a, b byte) bool { return a == 0 && b == 0 })
+	return sample[:paddedHeaderSize+len(rest)]
+}
 
 // binaryBytes returns the total length of the binary lines in a block.
 func binaryBytes(block []byte) (n int) {
