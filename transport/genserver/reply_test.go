@@ -3,8 +3,10 @@ package genserver_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -26,7 +28,24 @@ func TestDeferredReplyMustHaveTheTypeOfItsMethod(t *testing.T) {
 		checkReply(p, &sword{"old"}, bag{}, genserver.ErrBadReply)
 		checkReply(p, nil, bag{}, genserver.ErrBadReply)
 		checkReply(p, (*bag)(nil), bag{}, genserver.ErrBadReply)
-		checkReply(p, 1, int64(0), genserver.ErrBadReply)
+	})
+}
+
+func TestDeferredReplyMayBeANumberThatConvertsExactly(t *testing.T) {
+	everywhere(t, func(p *place) {
+		checkReply(p, 7, int64(7), nil)
+		checkReply(p, 7, uint8(7), nil)
+		checkReply(p, 7, 7.0, nil)
+		checkReply(p, 1.5, float32(1.5), nil)
+		checkReply(p, 7, time.Duration(7), nil)
+
+		checkReply(p, 300, int8(0), genserver.ErrBadReply)
+		checkReply(p, -1, uint64(0), genserver.ErrBadReply)
+		checkReply(p, 1.5, 0, genserver.ErrBadReply)
+		checkReply(p, int64(1<<53+1), 0.0, genserver.ErrBadReply)
+		checkReply(p, math.NaN(), int32(0), genserver.ErrBadReply)
+		checkReply(p, 65, "", genserver.ErrBadReply)
+		checkReply(p, time.Second, int64(0), genserver.ErrBadReply)
 	})
 }
 
