@@ -36,8 +36,12 @@ func (o *opening) rebuild(t *tree, damage error) error {
 	}
 
 	_ = os.Remove(draft) // otherwise the next attempt does
+
+	// The old file stays, with its spare. The new one needs a spare too, and room for a commit, before it accepts data.
+	used := int64(len(t.data))
+	needed := used + spareFor(used) + minSpare
 	const text = "%v, and the copy of its readable entries has failed: %w; the file is unchanged: make room for %d MB more on its volume%.0w"
-	return fmt.Errorf(text, damage, err, len(t.data)/1e6+1, errCopyFailed)
+	return fmt.Errorf(text, damage, err, needed/1e6+1, errCopyFailed)
 }
 
 // checkLastLeaf returns an error if the entry with the greatest key cannot be read.

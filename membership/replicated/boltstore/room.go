@@ -128,6 +128,7 @@ func (tx *transaction) commitInRoom(c cost, usesSpare bool) error {
 	stats := f.db.Stats()
 	tail, free := f.end-used, int64(stats.FreeAlloc)
 	usable := tail + free
+	f.fragments = min(f.fragments, free) // smaller commits have used the rest
 	if !usesSpare {
 		// A commit that adds data has two limits. It may take only free pages, and none of the tail. It must also leave
 		// room of the spare's size, in the tail and the free pages together. The second limit matters once deletions
