@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/disk"
 	"github.com/clusterluck/clusterluck/membership/replicated/internal/record"
@@ -36,6 +37,28 @@ type page struct {
 	done  chan struct{}
 	reply disk.ListReply
 	err   error
+
+	bytes int // the limit of its records
+	took  time.Duration
+}
+
+// nextBytes returns the limit for the records of the replica's next page. p is done, or nil before the first page.
+//
+// Other requests wait behind a page on a slow link, and the listing waits only clockPatience for it. So the pages
+// start small, and grow only while twice their size would still arrive in time.
+func (p *page) nextBytes() int {
+	if p == nil || p.took > clockPatience*4/5 {
+		return minPullBytes
+	}
+
+	size := 0
+	for _, data := range p.reply.Records {
+		size += len(data)
+	}
+	if size >= p.bytes && p.took < clockPatience*2/5 {
+		return min(2*p.bytes, disk.PageBytes)
+	}
+	return p.bytes
 }
 
 func (r *lister) atEnd() bool { return r.from >= views.PositionKey(views.EndOfRing) }
@@ -136,17 +159,19 @@ func (r *lister) awaitMore(l limit, pages *round[disk.ListReply], wanted func(vi
 	}
 }
 
-// requestPage asks a replica for its next page.
+// requestPage asks a replica for its next page. Its last page, if it has one, must be done.
 func (r *lister) requestPage(ctx context.Context, source views.Replica, from string) *page {
-	p, v := &page{done: make(chan struct{})}, r.v
-	q := disk.ListRequest{From: []byte(from), To: []byte(views.PositionKey(views.EndOfRing)), Senders: r.senders}
+	p, v := &page{done: make(chan struct{}), bytes: r.pages[source].nextBytes()}, r.v
+	q := disk.ListRequest{From: []byte(from), To: []byte(views.PositionKey(views.EndOfRing)), Senders: r.senders, Bytes: p.bytes}
 	r.pages[source] = p
 	r.requested++
 	go func() {
 		defer close(p.done)
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
+		start := time.Now()
 		p.reply, p.err = r.call[disk.ListReply](ctx, v, source, eventList, q)
+		p.took = time.Since(start)
 		if p.err == nil {
 			p.err = p.reply.Complete()
 		}

@@ -85,3 +85,29 @@ func TestPopularKeyDoesNotFillASlowLink(t *testing.T) {
 		})
 	}
 }
+
+// A full page would not arrive in time, and would keep the other requests waiting.
+func TestExportAdaptsItsPagesToASlowLink(t *testing.T) {
+	const keys, size, rate = 400, 15_000, 125_000
+	scenario(t, 4, func(c *cluster) {
+		s := c.store("n1")
+		for i := range keys {
+			c.ok(s.Set(c.Context(), fmt.Sprint("k", i), make([]byte, size)))
+		}
+		for _, member := range []string{"n2", "n3", "n4"} {
+			c.limitUplink(member, 10*ms, rate)
+		}
+
+		exported := 0
+		for _, err := range s.Export(c.Context()) {
+			c.ok(err)
+			if exported++; exported%20 == 0 {
+				_, _, err := s.Get(c.within(2*time.Second), fmt.Sprint("absent", exported))
+				c.ok(err)
+			}
+		}
+		if exported != keys {
+			c.Errorf("got %d keys, want %d", exported, keys)
+		}
+	})
+}

@@ -21,6 +21,9 @@ type ListRequest struct {
 
 	// Senders asks for records too. The first of these replicas that holds a key sends its record.
 	Senders []views.Replica `cbor:",omitempty"`
+
+	// Bytes ends the page with the record that makes its records reach this size. 0 stands for a whole page.
+	Bytes int `cbor:",omitempty"`
 }
 
 // A ListReply is a page of the keys that a [ListRequest] asks for.
@@ -44,7 +47,12 @@ func (d *Disk) List(at views.Fence, q ListRequest) (reply ListReply, err error) 
 	// this replica is the one that sends its records.
 	span, sends := new(views.Span), false
 
+	sent := 0 // the bytes of the records in the reply
 	next, err := d.walkRecords(at, string(q.From), string(q.To), func(e entry, s record.Summary) bool {
+		if q.Bytes > 0 && sent >= q.Bytes {
+			return false
+		}
+
 		// A record of tombstones is an absent key.
 		if s.Values == 0 {
 			return true
@@ -75,6 +83,7 @@ func (d *Disk) List(at views.Fence, q ListRequest) (reply ListReply, err error) 
 			e.data = nil
 		}
 		reply.Records = append(reply.Records, bytes.Clone(e.data))
+		sent += len(e.data)
 		return true
 	})
 	reply.Next = []byte(next)
