@@ -64,6 +64,10 @@ func (db database) save(ctx context.Context, board string, batch scores) error {
 	if err != nil {
 		return err
 	}
+	if len(value) > replicated.MaxSize {
+		// Put would return ErrLimit, which saveFinally retries. No retry can store this board.
+		return fmt.Errorf("board %q: its size of %d bytes exceeds the limit of %d", board, len(value), replicated.MaxSize)
+	}
 	_, err = db.store.Put(ctx, "boards/"+board, version, value)
 	return err
 }
@@ -71,12 +75,18 @@ func (db database) save(ctx context.Context, board string, batch scores) error {
 // saveFinally saves the scores of a child that has ended. No timer will try again, so it retries until the node closes.
 func (db database) saveFinally(board string, batch scores) {
 	err := db.save(context.Background(), board, batch)
-	for errors.Is(err, replicated.ErrUnavailable) && db.pause(time.Second) {
+	for isTemporary(err) && db.pause(time.Second) {
 		err = db.save(context.Background(), board, batch)
 	}
 	if err != nil {
 		log.Printf("the last scores of board %q are lost: %v", board, err)
 	}
+}
+
+// isTemporary reports whether a failed save may succeed if it is repeated. ErrLimit means that the save has raced with
+// another, and that the two siblings are too large together. The next save merges them into one value.
+func isTemporary(err error) bool {
+	return errors.Is(err, replicated.ErrUnavailable) || errors.Is(err, replicated.ErrLimit)
 }
 
 // pause waits for d, and reports false if the node closes first.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/replicated"
 	"github.com/clusterluck/clusterluck/membership/replicated/replicatedtest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func startBoards(node *membership.Cluster) (*genserver.Server, error) {
@@ -107,5 +110,48 @@ func TestScoresOutlastAnOutageOfTheStore(t *testing.T) {
 		c.WaitSettled()
 		time.Sleep(10 * time.Second)
 		wantStored(t, c, board, scores{"ada": 42})
+	})
+}
+
+// The store cannot keep two siblings of this board, so it refuses a save that races with another.
+func TestFinalSavesOfALargeBoardRace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		large := strings.Repeat("x", replicated.MaxSize*2/3)
+		c.Network().Change(transporttest.Any, transporttest.Any, func(f *transporttest.Faults) {
+			f.DelayMin, f.DelayMax, f.Buffer = 30*time.Millisecond, 30*time.Millisecond, 4<<20
+		})
+
+		var saves sync.WaitGroup
+		for _, id := range []string{"n1", "n2", "n3"} {
+			db := database{node: c.Node(id), store: replicated.NewClient(c.Node(id), "kv")}
+			saves.Go(func() { db.saveFinally("chess", scores{large: 1, id: 1}) })
+			time.Sleep(50 * time.Millisecond)
+		}
+		saves.Wait()
+
+		got, _, err := database{store: replicated.NewClient(c.Node("n1"), "kv")}.load(t.Context(), "chess")
+		if err != nil || len(got) != 4 {
+			t.Errorf("the store has %d players, %v, want 4", len(got), err)
+		}
+	})
+}
+
+// No retry can save this board, so it must not delay the node's stop.
+func TestFinalSaveOfAnOversizedBoardEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := replicatedtest.New(t, 3, startBoards).Node("n1")
+		db := database{node: node, store: replicated.NewClient(node, "kv")}
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			db.saveFinally("chess", scores{strings.Repeat("x", replicated.MaxSize): 1})
+		}()
+
+		select {
+		case <-done:
+		case <-time.After(3 * time.Second):
+			t.Error("the save is still being retried")
+		}
 	})
 }
