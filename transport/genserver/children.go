@@ -42,6 +42,9 @@ const childPrefix = "$/"
 //     restarts or is replaced. Requests from one goroutine to one key keep their order.
 //   - A key has one child at a time on a node. The next child starts once the [Server.OnStop] functions of the
 //     previous one have returned, or have run for 5 seconds.
+//   - A stopping child waits for its deferred replies, including those of [Async] functions. If the key's next child is
+//     waiting, they get four fifths of the kernel's call timeout, which is 4 seconds by default. The calls that are
+//     still open then fail with [transport.ErrStopped], so that a long poll does not block its key.
 //   - A crash fails the calls that the child has begun to handle. The child restarts if more requests are
 //     queued. A failed init fails the queued requests, and the next request tries again. No other key is affected.
 //   - A child's mailbox treats the policy [Block] as [Reject], so that a full child does not delay other keys.

@@ -15,6 +15,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -63,7 +65,7 @@ func newKeyedChild(cs *Children, key string) *keyedChild {
 // begin starts the child once the key's previous child, which may be nil, has ended.
 func (c *keyedChild) begin(previous *keyedChild) {
 	if previous != nil {
-		<-previous.ep.done
+		previous.awaitEnd()
 	}
 	if err := c.register(); err != nil {
 		c.failQueue(err)
@@ -80,8 +82,45 @@ func (c *keyedChild) register() error {
 		if holder == nil || holder.keyed == nil {
 			return c.ep.k.Register(c.ep.name, c.ep)
 		}
-		<-holder.done
+		holder.keyed.awaitEnd()
 	}
+}
+
+// awaitEnd waits until c has ended, on behalf of the key's next child.
+//
+// A stopping child waits for its deferred calls. The request that would answer such a call, like the update for a long
+// poll, may be queued at the next child, so the key would be blocked until the call's deadline. awaitEnd therefore fails
+// those calls after four fifths of the call timeout. A waiting call then has the last fifth for OnStop and init.
+func (c *keyedChild) awaitEnd() {
+	const checks = 16
+	interval := max(c.ep.deadlines.timeout()/20, time.Millisecond)
+
+	// The time in which c works through its queue does not count, or its last calls would get no time for their replies.
+	waited := 0
+	for !isClosedWithin(c.ep.done, interval) {
+		calls := c.lastDeferredCalls()
+		if len(calls) == 0 {
+			continue
+		}
+		waited++
+		if waited < checks {
+			continue
+		}
+		for _, r := range calls {
+			c.ep.settle(r, answered, nil, transport.ErrStopped)
+		}
+	}
+}
+
+// lastDeferredCalls returns the deferred calls of a stopping child that has handled all of its requests.
+func (c *keyedChild) lastDeferredCalls() []*request {
+	ep := c.ep
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	if !ep.draining || ep.hasQueuedRequestsLocked() {
+		return nil
+	}
+	return slices.Collect(maps.Keys(ep.calls.deferred))
 }
 
 // start starts an incarnation. If its init function fails, follow deals with that as with any other end.
@@ -161,12 +200,17 @@ func (c *keyedChild) checkIdle() bool {
 
 // hasRequestsLocked reports whether a call or a cast is queued or being handled, or a call waits for its reply.
 func (ep *endpoint) hasRequestsLocked() bool {
+	return ep.hasQueuedRequestsLocked() || ep.calls.numDeferred() > 0
+}
+
+// hasQueuedRequestsLocked reports whether a call or a cast is queued or being handled.
+func (ep *endpoint) hasQueuedRequestsLocked() bool {
 	for it := range ep.box.unfinished {
 		if it.isRequest() {
 			return true
 		}
 	}
-	return ep.calls.numDeferred() > 0
+	return false
 }
 
 // drain makes the child refuse requests, and end once it has handled its queue. Unlike Server.Stop, it also applies to a

@@ -535,3 +535,67 @@ func TestInitThatHangsDoesNotBlockItsKeyForever(t *testing.T) {
 		want(p.t, parent.Stop(context.Background()), nil)
 	})
 }
+
+// defers makes a child answer a call with the event "wait" after the given time, or never if that is 0.
+func defers(s *genserver.Server, _ string) {
+	waitFor.On(s.Name()).Handle(s, func(_ context.Context, from genserver.From, d time.Duration) (int, error) {
+		if d > 0 {
+			time.AfterFunc(d, func() { waitFor.Reply(from, 1) })
+		}
+		return 0, genserver.Later
+	})
+}
+
+var waitFor = genserver.Method[time.Duration, int]{Server: "accounts", Name: "wait"}
+
+func TestDeferredCallOfAStoppingChildDoesNotBlockItsKey(t *testing.T) {
+	tests := []struct {
+		name         string
+		reply, queue time.Duration // the wait of the deferred call, and the work that is queued before it
+		selfStop     bool
+		hasNext      bool // a request waits for the next child
+		want         error
+	}{
+		{name: "long poll", hasNext: true, want: transport.ErrStopped},
+		{name: "long poll and the child's own Stop", selfStop: true, hasNext: true, want: transport.ErrStopped},
+		{name: "long poll behind a queue", queue: 10 * time.Second, hasNext: true, want: transport.ErrStopped},
+		{name: "timely reply", reply: 3 * time.Second, hasNext: true},
+		{name: "timely reply behind a queue", reply: 3 * time.Second, queue: 7 * time.Second, hasNext: true},
+		{name: "late reply that delays no request", reply: 30 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			everywhere(t, func(p *place) {
+				b := &bank{save: 300 * time.Millisecond, configure: defers}
+				p.start("accounts", func(ctx context.Context, s *genserver.Server) error {
+					err := b.init(ctx, s)
+					b.children.Route(waitFor, func(time.Duration) string { return "ada" })
+					return err
+				})
+				p.castDeposit(deposit{Key: "ada", N: 1, Work: tt.queue})
+
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				result := make(chan error, 1)
+				go func() {
+					_, err := waitFor.Call(ctx, p.here, p.there.ID(), tt.reply)
+					result <- err
+				}()
+				settle()
+
+				if tt.selfStop {
+					p.wantSum(deposit{Key: "ada", Then: "stop"}, 1)
+				} else {
+					b.children.Stop("ada")
+				}
+				if tt.hasNext {
+					p.castDeposit(deposit{Key: "ada", N: 1})
+					elapse(tt.queue)
+					p.wantSum(deposit{Key: "ada", N: 1}, 3)
+				}
+				want(p.t, <-result, tt.want)
+				elapse(time.Second)
+			})
+		})
+	}
+}
