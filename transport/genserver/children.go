@@ -97,8 +97,10 @@ type family struct {
 //
 // A child is stopped when it has had no request for the time idle, and has finished its requests. The messages of its
 // timers do not count as requests, and neither do the requests that their [Async] functions send to the child.
-// However, a timer's message that fails does count, so a child stays while it retries a failed flush. If idle is 0,
-// a child runs until it is stopped.
+// However, a timer's message counts at the moment when it fails, so a child stays while its flushes fail at intervals
+// shorter than idle. A timer's function that is still running does not count, because it may be a subscription. The stop
+// may cancel that function, so keep a batch in the child until its flush has succeeded, and save it in
+// [Server.OnStop]. If idle is 0, a child runs until it is stopped.
 //
 // Under a supervisor, the default of the parent's Child.Shutdown is 15 seconds. That limit excludes the time for
 // which children wait for their turn under [Children.SetMaxOnStop].

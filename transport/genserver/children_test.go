@@ -429,6 +429,30 @@ func TestTimersKeepAChildAliveOnlyWhileTheyFail(t *testing.T) {
 	})
 }
 
+// A running function of a timer may be a subscription, so it does not keep its child alive.
+func TestIdleEndCancelsAHangingFlushAndRunsOnStop(t *testing.T) {
+	everywhere(t, func(p *place) {
+		var canceled atomic.Bool
+		b := &bank{idle: 10 * time.Second, configure: func(s *genserver.Server, _ string) {
+			genserver.Handle(s, "flush", func(ctx context.Context, from genserver.From, _ int) (int, error) {
+				return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
+					<-ctx.Done()
+					canceled.Store(true)
+					return 0, ctx.Err()
+				})
+			})
+			s.Every(time.Second, "flush", 0)
+		}}
+		p.start("accounts", b.init)
+		p.wantSum(deposit{Key: "ada", N: 1}, 1)
+
+		elapse(20 * time.Second)
+		if keys := b.children.Keys(); len(keys) > 0 || !canceled.Load() || b.total() != 1 {
+			p.t.Errorf("keys %q, canceled %v and a total of %d, want none, true and 1", keys, canceled.Load(), b.total())
+		}
+	})
+}
+
 func TestInterceptorsSeeARequestToAChildOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		var seen log[string]
