@@ -10,8 +10,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
-// maxImportedMessages limits the IDs in the [Imports] of a key, and so their size to 36 KiB.
-const maxImportedMessages = 4096
+// maxImportedMessages limits the IDs in the [Imports] of a key, and so their size to 144 KiB. It equals the default of
+// Kind.MaxQueue, so the mark is exact even if a host's whole outbox was addressed to one key.
+//
+// A repeated import decodes the mark for each message, so its cost grows with the square of this limit. The encoding
+// holds at most wire.ItemsMax items.
+const maxImportedMessages = 16384
 
 // Imports is the mark that imports leave on a key in memory mode. It tells a later import which messages the key may
 // have received. It moves with the key, and outlives its state if it has Messages.
