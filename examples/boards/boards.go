@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"maps"
-	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/replicated"
@@ -20,7 +19,11 @@ type AddRequest struct {
 // Add records a result, and returns the player's best score.
 var Add = genserver.Method[AddRequest, int]{Server: "boards", Name: "add"}
 
-var flush = genserver.Method[struct{}, struct{}]{Name: "flush"}
+// A child sends these to itself. flushed has the board that a flush has stored.
+var (
+	flush   = genserver.Method[struct{}, struct{}]{Name: "flush"}
+	flushed = genserver.Method[scores, struct{}]{Name: "flushed"}
+)
 
 // initBoards starts the parent, which has a child for each board in use.
 func initBoards(ctx context.Context, s *genserver.Server) error {
@@ -48,30 +51,35 @@ func (db database) initBoard(ctx context.Context, s *genserver.Server, board str
 	if err != nil {
 		return err
 	}
-	var added int64        // counts the results
-	var saved atomic.Int64 // the value of added at a successful flush
+	unsaved := make(scores) // the results that the store may lack
 
 	Add.On(s.Name()).Handle(s, func(_ context.Context, _ genserver.From, r AddRequest) (int, error) {
-		added++
+		unsaved.record(r.Player, r.Score)
 		return best.record(r.Player, r.Score), nil
 	})
 	flush.On(s.Name()).Handle(s, func(ctx context.Context, from genserver.From, _ struct{}) (struct{}, error) {
-		if saved.Load() == added {
+		if len(unsaved) == 0 {
 			return struct{}{}, nil
 		}
-		batch, upTo := maps.Clone(best), added
+		batch := maps.Clone(unsaved)
 		return genserver.Async(ctx, from, func(ctx context.Context) (struct{}, error) {
-			err := db.save(ctx, board, batch)
+			stored, err := db.save(ctx, board, batch)
 			if err == nil {
-				saved.Store(upTo)
+				// If the child misses this report, it only saves the batch again.
+				_ = flushed.On(s.Name()).Cast(ctx, db.node.Kernel(), db.node.ID(), stored)
 			}
 			return struct{}{}, err // an error is logged, and keeps the child from ending as idle
 		})
 	})
+	flushed.On(s.Name()).Handle(s, func(_ context.Context, _ genserver.From, stored scores) (struct{}, error) {
+		best.merge(stored) // another node may have saved scores since the load
+		maps.DeleteFunc(unsaved, stored.includes)
+		return struct{}{}, nil
+	})
 	flush.On(s.Name()).Every(s, time.Second, struct{}{})
 	s.OnStop(func(error) {
-		if saved.Load() != added {
-			db.saveFinally(board, best)
+		if len(unsaved) > 0 {
+			db.saveFinally(board, unsaved)
 		}
 	})
 	return nil

@@ -28,6 +28,12 @@ func (s scores) merge(other scores) {
 	}
 }
 
+// includes reports whether a result would change nothing.
+func (s scores) includes(player string, score int) bool {
+	best, known := s[player]
+	return known && best >= score
+}
+
 // A database keeps each board under one key of a replicated store.
 type database struct {
 	node  *membership.Cluster
@@ -52,31 +58,31 @@ func (db database) load(ctx context.Context, board string) (scores, replicated.V
 	return all, version, nil
 }
 
-// save merges batch into the stored scores. It is safe to repeat.
-func (db database) save(ctx context.Context, board string, batch scores) error {
+// save merges batch into the stored scores, and returns the result. It is safe to repeat.
+func (db database) save(ctx context.Context, board string, batch scores) (scores, error) {
 	all, version, err := db.load(ctx, board)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	all.merge(batch)
 
 	value, err := json.Marshal(all)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(value) > replicated.MaxSize {
 		// Put would return ErrLimit, which saveFinally retries. No retry can store this board.
-		return fmt.Errorf("board %q: its size of %d bytes exceeds the limit of %d", board, len(value), replicated.MaxSize)
+		return nil, fmt.Errorf("board %q: its size of %d bytes exceeds the limit of %d", board, len(value), replicated.MaxSize)
 	}
 	_, err = db.store.Put(ctx, "boards/"+board, version, value)
-	return err
+	return all, err
 }
 
 // saveFinally saves the scores of a child that has ended. No timer will try again, so it retries until the node closes.
 func (db database) saveFinally(board string, batch scores) {
-	err := db.save(context.Background(), board, batch)
+	_, err := db.save(context.Background(), board, batch)
 	for isTemporary(err) && db.pause(time.Second) {
-		err = db.save(context.Background(), board, batch)
+		_, err = db.save(context.Background(), board, batch)
 	}
 	if err != nil {
 		log.Printf("the last scores of board %q are lost: %v", board, err)

@@ -96,6 +96,36 @@ func TestChildEndsWhenItsBoardMoves(t *testing.T) {
 	})
 }
 
+// The former owner of a board can save it after the new owner has loaded it.
+func TestChildLearnsTheScoresOfAnotherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		add(t, c, "chess", "ada", 1)
+		database{node: c.Node("n1"), store: c.Store("n1")}.saveFinally("chess", scores{"bob": 100})
+		time.Sleep(1500 * time.Millisecond)
+
+		best, err := c.Node("n1").Pool(Add.Server).Call(t.Context(), Add, "chess", AddRequest{"chess", "bob", 5})
+		if best != 100 || err != nil {
+			t.Errorf("got a best score of %d, %v, want 100", best, err)
+		}
+	})
+}
+
+func TestFlushDoesNotUndoARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := replicatedtest.New(t, 3, startBoards)
+		add(t, c, "chess", "cheat", 999)
+		time.Sleep(1500 * time.Millisecond)
+		if err := c.Store("n1").Set(t.Context(), "boards/chess", []byte(`{"bob":7}`)); err != nil {
+			t.Fatal(err)
+		}
+
+		add(t, c, "chess", "ada", 2)
+		time.Sleep(1500 * time.Millisecond)
+		wantStored(t, c, "chess", scores{"ada": 2, "bob": 7})
+	})
+}
+
 // The outage lasts longer than the idle time of a child.
 func TestScoresOutlastAnOutageOfTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
