@@ -27,12 +27,13 @@ const (
 	// usualLease is the length of a lease, unless the member's last write has shown that it needs a longer one.
 	usualLease = 500 * time.Millisecond
 
-	// byteTime lengthens the lease of a write that is large, or that may wait behind others on a slow link. If such a
-	// write lapsed, its second attempt would lengthen that queue. With the margin of a lease, it allows for 1 Mbit/s.
-	byteTime = 5 * time.Microsecond
+	// byteTime lengthens the lease of a large write, which may wait behind others on a slow link. If such a write
+	// lapsed, its second attempt would lengthen that queue. With the margin of a lease, it allows for 1 Mbit/s.
+	byteTime = 6 * time.Microsecond
 
-	// pingSize is the size from which a caller without a reading first asks for one, rather than send a write twice.
-	pingSize = 4 << 10
+	// largeWrite is the size from which a write is too costly to send twice. Its caller first asks for a reading if it
+	// has none, and allows for all values in flight.
+	largeWrite = 4 << 10
 
 	// maxDrift is the inverse of the share by which a member's clock may run slower than its caller's.
 	maxDrift = 1000
@@ -86,7 +87,7 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 	if err := l.err(); err != nil {
 		return keyReply{}, err // the lease would let the call go on
 	}
-	if size >= pingSize && g.clocks.get(g.ref).received.IsZero() {
+	if size >= largeWrite && g.clocks.get(g.ref).received.IsZero() {
 		if _, err := g.ask(ctx, answerTimeout, eventPing, struct{}{}); err != nil {
 			return keyReply{}, err
 		}
@@ -107,7 +108,11 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 func (g gateway) sendLeased(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	sent := time.Now()
 	deadline := limit{ctx, sent.Add(answerTimeout)}.end()
-	lease, end := g.clocks.get(g.ref).grant(sent, deadline, g.sending.Load())
+	var sending int64
+	if q.size() >= largeWrite {
+		sending = g.sending.Load()
+	}
+	lease, end := g.clocks.get(g.ref).grant(sent, deadline, sending)
 	q.Lease = &lease
 
 	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait. The caller's
@@ -143,7 +148,7 @@ func (g gateway) noteClocks(reading *clockReading, writeTime time.Duration) {
 }
 
 // grant returns the end of a lease for a write that begins now, on the member's clocks and on the caller's. sending is
-// the number of bytes in flight, with those of the write. The lease does not outlast the deadline. Without a reading it
+// the number of bytes in flight that it must allow for. The lease does not outlast the deadline. Without a reading it
 // has already ended, and only a write that removes nothing can succeed.
 func (c memberClock) grant(now, deadline time.Time, sending int64) (clockReading, time.Time) {
 	if c.received.IsZero() {

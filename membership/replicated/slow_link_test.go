@@ -24,6 +24,7 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 		keys, callers, size, rate int
 	}{
 		{"a client's first write", 1, 1, 1_000_000, 350_000},
+		{"one value at 1 Mbit/s", 1, 1, 450_000, 125_000},
 		{"a few large values", 32, 16, 200_000, 500_000},
 		{"many values", 96, 48, 50_000, 600_000},
 	}
@@ -59,20 +60,47 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 	}
 }
 
+// A small write is cheap to send again, so the large ones beside it must not lengthen its lease.
+func TestSmallWriteBesideAnUploadKeepsItsShortLease(t *testing.T) {
+	scenario(t, 3, func(c *cluster) {
+		client, member := c.addClient("client"), c.ownerOf("k")
+		c.ok(client.Set(c.Context(), "k", nil))
+		c.delayLink("client", member, time.Minute)
+		var upload sync.WaitGroup
+		defer upload.Wait()
+		upload.Go(func() { _, _ = client.Import(c.Context(), Entry{"k", []Value{{Data: make([]byte, 800_000)}}}, false) })
+		elapse(ms)
+
+		start := time.Now()
+		err := client.Clear(c.canceledAfter(10*ms), "k")
+		if took := time.Since(start); err == nil || took != usualLease {
+			c.Errorf("got %v after %v, want a failure after %v", err, took, usualLease)
+		}
+	})
+}
+
 // Sets that wait in the client can replace each other, but those in the connection cannot.
 func TestPopularKeyDoesNotFillASlowLink(t *testing.T) {
-	for size, timeout := range map[int]time.Duration{16 << 10: 700 * ms, 64 << 10: 2 * time.Second} {
+	tests := []struct {
+		size, rate int
+		timeout    time.Duration
+	}{
+		{1000, 125_000, time.Second},
+		{16 << 10, 1_250_000, 700 * ms},
+		{64 << 10, 1_250_000, 2 * time.Second},
+	}
+	for _, tt := range tests {
 		scenario(t, 3, func(c *cluster) {
 			client := c.addClient("client")
 			c.ok(client.Set(c.Context(), "k", nil))
-			c.limitUplink("client", 60*ms, 1_250_000)
+			c.limitUplink("client", 60*ms, tt.rate)
 
 			var slow atomic.Int32
 			var callers sync.WaitGroup
 			for range 100 {
 				callers.Go(func() {
 					for range 3 {
-						if err := client.Set(c.within(timeout), "k", make([]byte, size)); err != nil {
+						if err := client.Set(c.within(tt.timeout), "k", make([]byte, tt.size)); err != nil {
 							slow.Add(1)
 						}
 					}
@@ -80,7 +108,7 @@ func TestPopularKeyDoesNotFillASlowLink(t *testing.T) {
 			}
 			callers.Wait()
 			if n := slow.Load(); n > 0 {
-				c.Errorf("%d Sets of %d bytes have failed, or taken over %v", n, size, timeout)
+				c.Errorf("%d Sets of %d bytes have failed, or taken over %v", n, tt.size, tt.timeout)
 			}
 		})
 	}

@@ -26,6 +26,9 @@ const (
 	// overwritesPerKey is that limit for a client's Sets and Clears, which do not pile up at the member.
 	overwritesPerKey = firstLimit / 2
 
+	// overwriteBytes limits the values of those writes, if they are more than writesPerKey.
+	overwriteBytes = 32 << 10
+
 	// keyCapacity is the sum of the shares of a key's writes in flight.
 	keyCapacity = MaxSize
 )
@@ -35,10 +38,10 @@ const (
 func memberShare(size int) int { return min(max(size, keyCapacity/writesPerKey), keyCapacity) }
 
 // overwriteShare returns the share of a client's Set or Clear. Many small values may be in flight, as long as they
-// have at most an eighth of [MaxSize] together. Larger ones get the limit of a member. A write in the connection can
+// have at most overwriteBytes together. Larger ones get the limit of a member. A write in the connection can
 // no longer be replaced by a later one, so more of them would only fill a slow link with outdated values.
 func overwriteShare(size int) int {
-	return min(max(size*writesPerKey, keyCapacity/overwritesPerKey), memberShare(size))
+	return min(max(size*(keyCapacity/overwriteBytes), keyCapacity/overwritesPerKey), memberShare(size))
 }
 
 // turns holds the queues of the keys that have writes. The zero value is ready to use.
