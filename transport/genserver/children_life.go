@@ -15,8 +15,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -120,7 +118,7 @@ func (c *keyedChild) lastDeferredCalls() []*request {
 	if !ep.draining || ep.hasQueuedRequestsLocked() {
 		return nil
 	}
-	return slices.Collect(maps.Keys(ep.calls.deferred))
+	return ep.calls.listDeferred()
 }
 
 // start starts an incarnation. If its init function fails, follow deals with that as with any other end.

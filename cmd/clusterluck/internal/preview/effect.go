@@ -29,7 +29,8 @@ type Effect struct {
 func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, members []membership.Member) (e Effect, err error) {
 	removed := func(m membership.Member) bool { return slices.Contains(x.Remove, m.ID) }
 
-	// A store whose nodes are all down cannot report. Note each such store from which x removes a node.
+	// A store whose nodes are all down cannot report, and is known only from their metadata (the announcers). Note each
+	// such store from which x removes a node.
 	announcers := Announcers(members)
 	for _, name := range Unavailable(members, stores) {
 		// The store's replication factor is unknown, and the layout's would mislead. 0 means that none is known.
@@ -39,22 +40,22 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		}
 	}
 
-	// Check every store for the dangers of a removal. Replicas describes only the store with the most copies: shown is
-	// its ring, rule is its placement rule, and most is its number of copies. Without a store, shown is the whole ring.
+	// Check every store for the dangers of a removal. Also find the store with the most copies, which e.Replicas
+	// describes. shown is its ring, or the whole ring if there is no store.
 	down := notRunning(members)
 	shown, rule, most := ring, hashring.RuleZone, 0
 	for _, s := range stores {
-		if s.Copies == 0 {
+		if s.Copies == 0 { // the store was never created
 			continue
 		}
 
-		// before is the store's part of the ring. x.within(before, ring) omits the changes to members outside that
-		// part.
+		// before is the store's part of the ring: its nodes before and after any handoff in progress, and the members
+		// that run it. x.within omits the changes to other members.
 		before, err := subring(ring, slices.Concat(s.Nodes, s.NextNodes, s.Runners))
 		if err != nil {
 			return e, err
 		}
-		if s.copies() > most {
+		if s.copies() > most { // s.copies is the replication factor after any handoff in progress
 			shown, rule, most = before, s.rule(), s.copies()
 		}
 		if err := e.addRemoval(x.within(before, ring), before, s, down); err != nil {
@@ -62,6 +63,7 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		}
 	}
 
+	// Describe the replicas. Copies returns the largest factor of the stores, or copies if no store has one.
 	delta, err := x.within(shown, ring).Delta(shown)
 	if err == nil {
 		e.Replicas, err = replicasOf(delta, Copies(copies, stores), rule, down)
@@ -99,9 +101,12 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 	if err != nil {
 		return err
 	}
+
+	// s.copies is the replication factor after any handoff in progress, which is what the remaining members must hold.
 	e.MissingNodes = max(e.MissingNodes, s.copies()-after.Len())
 
-	// Until a handoff in progress ends, the keys are on the store's old nodes, s.Nodes.
+	// Until a handoff in progress ends, the keys are on the store's old nodes, s.Nodes, with the old factor, s.Copies. If
+	// none of those nodes is still in the ring, x cannot remove a replica.
 	holders, err := subring(before, s.Nodes)
 	if err != nil || holders.Len() == 0 {
 		return err
@@ -111,22 +116,28 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 		return err
 	}
 
-	// Add up the ranges of keys that have no running majority, and from which x removes a replica that is down. The
-	// return of that replica might have restored the majority.
+	// Add up the share of the keys whose majority x gives up.
 	share := 0.0
 	for r, replicas := range ranges {
-		running, abandoned := 0, false
-		for _, id := range replicas {
-			if slices.Contains(down, id) {
-				abandoned = abandoned || slices.Contains(x.Remove, id)
-			} else {
-				running++
-			}
-		}
-		if abandoned && running <= s.Copies/2 {
+		if x.abandonsMajority(replicas, s.Copies, down) {
 			share += float64(r.Len()) / (1 << hashring.PositionBits)
 		}
 	}
 	e.NoMajority = max(e.NoMajority, share)
 	return nil
+}
+
+// abandonsMajority reports whether a key with the given replicas has no running majority of its copies, and x removes
+// one of its replicas that are down. The return of that replica might have restored the majority.
+func (x Changes) abandonsMajority(replicas []string, copies int, down []string) bool {
+	running, removesDown := 0, false
+	for _, id := range replicas {
+		switch {
+		case !slices.Contains(down, id):
+			running++
+		case slices.Contains(x.Remove, id):
+			removesDown = true
+		}
+	}
+	return removesDown && running <= copies/2
 }
