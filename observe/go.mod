@@ -3,9 +3,9 @@ module github.com/clusterluck/clusterluck/observe
 go 1.27.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20270110063450-a2119556055d
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270110063450-a2119556055d
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270110062455-8ed28b1bf529
+	github.com/clusterluck/clusterluck v0.0.0-20270110100417-fc89cb52a80b
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270110100417-fc89cb52a80b
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270110100417-fc89cb52a80b
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
