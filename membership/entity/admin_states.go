@@ -134,17 +134,17 @@ func (a Admin) Import(ctx context.Context, kind string, items []Item[any], o Imp
 func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([]Imported, error) {
 	results := make([]Imported, 0, len(items))
 	for len(results) < len(items) {
-		// An item that cannot be sent gets its own error, and the others continue.
-		var refused error
-		q.States, refused = nextBatch(q.Kind, items[len(results):])
-		if refused != nil {
-			results = append(results, Imported{Err: refused})
+		// If the next item is invalid, the error becomes that item's result, and the import continues after it.
+		var itemErr error
+		q.States, itemErr = nextBatch(q.Kind, items[len(results):])
+		if itemErr != nil {
+			results = append(results, Imported{Err: itemErr})
 			continue
 		}
 
 		r, err := admin.Client(a).Do(ctx, importEvent(q.States), q)
 
-		// A batch of one state that is too large fails only that item.
+		// nextBatch puts a large state in a batch of its own. If the transport rejects that batch, only one item fails.
 		if errors.Is(err, transport.ErrTooLarge) && len(q.States) == 1 {
 			results = append(results, Imported{Err: fmt.Errorf("%w: %v", ErrStateTooLarge, err)})
 			continue

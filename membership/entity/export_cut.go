@@ -31,8 +31,8 @@ type cut struct {
 	states map[string]map[string]bool // the exported keys of each kind in memory
 }
 
-// exportCut exports the kinds with handlers in some stores, and some kinds in memory, as one consistent [cut]. Stores
-// lists the kinds of each store. The hold suspends the delivery to all of the kinds meanwhile.
+// exportCut exports stored kinds and kinds in memory as one consistent [cut]. Each element of stores lists the kinds
+// with handlers that share one store. An [exportHold] suspends the delivery to all of the kinds meanwhile.
 func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []string) error {
 	c := &cut{exporter: x, stores: stores, inMemory: inMemory, hold: newExportHold(x.admin, x.wait())}
 	c.states = make(map[string]map[string]bool)
@@ -45,8 +45,8 @@ func (x *exporter) exportCut(ctx context.Context, stores [][]string, inMemory []
 		err = c.begin(ctx)
 	}
 	if err != nil {
-		// The export has failed. But the states in memory may be the only copies, so yield all that can be read before
-		// the error. That scan is not consistent with the messages anyway, so let delivery resume first.
+		// The export has failed. But the states in memory may be the only copies, so yield them before returning the
+		// error. The scan cannot be consistent with the messages anyway, so let delivery resume first.
 		c.hold.release()
 		return cmp.Or(x.scanKinds(ctx, inMemory), err)
 	}
@@ -130,9 +130,9 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return c.emit(row)
 	}
 
-	// The states are emitted in batches. Before each batch, read the journal, in which the hosts record a key's state
-	// from before its first send. A key that has sent a message since the cut began is exported with that earlier
-	// state.
+	// A key that has sent a message since the cut began must be exported with its state from before the first send. The
+	// hosts record that state in their journals. So flush reads the journals after the states of a batch have been
+	// scanned, and undoSends substitutes the earlier states. Batches keep the number of such reads small.
 	var batch []admin.ExportedRow
 	var size int
 	flush := func() error {
@@ -162,10 +162,11 @@ func (c *cut) scan(ctx context.Context, kind string) error {
 		return flushErr
 	}
 
-	// Report a failed scan last. The states in memory may be the only copies, so the caller gets all that were read.
 	if err := c.emitDeletedSenders(kind, seen, emit); err != nil {
 		return err
 	}
+
+	// Report a failed scan only now. The states in memory may be the only copies, so the caller gets all that were read.
 	return scanErr
 }
 

@@ -70,8 +70,8 @@ func (j *exportJournal) update(ctx context.Context) error {
 	}
 	readers.Wait()
 
-	// Tell the hold, which suspends delivery during the export, that the export is making progress. A hold without
-	// progress ends.
+	// If ctx has ended, report its cause instead of treating the failed reads as missing journals. Also report progress
+	// to the hold, which lets delivery resume if the export stalls.
 	if err := cmp.Or(context.Cause(ctx), j.hold.advance()); err != nil {
 		return err
 	}

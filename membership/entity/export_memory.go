@@ -50,8 +50,8 @@ func (x *exporter) awaitMessages(ctx context.Context, kinds []string) error {
 	}
 }
 
-// listMessages returns the IDs of the messages that the kinds are about to deliver. IsComplete is false if a listing
-// may have been cut short.
+// listMessages returns the IDs of the messages that the kinds are about to deliver. The result isComplete is false if
+// the limit of MaxAdminRows may have hidden further messages.
 func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[string]bool, isComplete bool, _ error) {
 	ids, isComplete = make(map[string]bool), true
 	closed := make(map[string]bool) // whether a receiving kind is paused or has no host
@@ -76,8 +76,9 @@ func (x *exporter) listMessages(ctx context.Context, kinds []string) (ids map[st
 			}
 		}
 
-		// A listing that is full of deliverable messages may have been cut short. Stuck messages do not count, or they
-		// would make each export wait for its whole limit. An early end of the wait loses nothing.
+		// A full listing counts as incomplete only if none of its rows is stuck. Stuck rows do not go away, so a kind with
+		// many of them would otherwise delay each export by all of ExportOptions.Wait. If the wait ends too early as a
+		// result, nothing is lost, because the export includes the messages that remain.
 		isComplete = isComplete && len(rows)-stuck < MaxAdminRows
 	}
 	return ids, isComplete, nil

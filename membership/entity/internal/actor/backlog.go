@@ -47,8 +47,8 @@ func (a *Activation) shouldPostpone() bool {
 	return a.slow && a.server.Stats().Waiting > 0
 }
 
-// postpone adds a delivery to the backlog, and returns the result for its genserver handler. That is genserver.Later,
-// which defers the reply, unless the entity is stopping or the backlog is full.
+// postpone adds a delivery to the backlog, and returns genserver.Later, which defers the reply. If the entity is stopping
+// or the backlog is full, it returns the error for the sender instead.
 func (a *Activation) postpone(p postponed) error {
 	// The first postponed delivery registers the handler of turns. Only this goroutine writes a.backlog, so it may read
 	// the field without the lock.
@@ -70,8 +70,9 @@ func (a *Activation) postpone(p postponed) error {
 		return a.pool.countRefusal(protocol.ErrShed)
 	}
 
-	// A message to the entity's own server gives the backlog its turn, behind the calls that are waiting.
 	b.queue = append(b.queue, p)
+
+	// Schedule a turn. It is a message to the entity's own server, so it runs after the calls that are waiting.
 	if !b.turn {
 		b.turn = true
 		a.server.SendAfter(0, turnEvent, struct{}{})

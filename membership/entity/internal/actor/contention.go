@@ -30,8 +30,9 @@ type contention struct {
 func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, err error) {
 	// A message that was sent in memory mode has no row in the store, and so no lease.
 	fromMemory := a.run.Invocation.Message != "" && a.run.Invocation.Store == ""
-	// The message must wait while the key's previous owner still runs a handler. The end of that wait changes the
-	// epoch, so read the epoch afterward.
+
+	// Such a message must wait while the key's previous owner still runs a handler. The epoch changes when that
+	// wait ends, so read the epoch only after the message is admitted.
 	if fromMemory {
 		if err := a.admitFromMemory(); err != nil {
 			return false, err
@@ -47,7 +48,7 @@ func (a *Activation) prepareRun(ctx context.Context, h *Handler) (loaded bool, e
 	}
 
 	need, unleasedUpdate := a.freshnessAmongReplicas(h, separated)
-	if separated && unleasedUpdate {
+	if separated && unleasedUpdate { // a call that may write must also yield to the deliveries that have a lease
 		return a.prepareUpdate(ctx, need)
 	}
 
@@ -131,15 +132,16 @@ func (a *Activation) fenceUpdates(ctx context.Context) error {
 func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
 	tasks, c := a.pool.config.Tasks, &a.contention
 	if c.slow {
-		// The previous call was slow, so it is likely to lose its commit to another replica. An update that built on
-		// its uncommitted state would fail too, and would then have to wait behind the key's next message or alarm.
+		// The previous call was slow, so its commit is likely to conflict with another replica's write. If this update
+		// built on that uncommitted state, it would fail too, and would then have to wait behind the key's next message
+		// or alarm. So wait for the commit, and read the store.
 		need = commit.Latest
 	}
 	if c.refused {
 		// The last update was turned back. The holder is about to replace the state, so load it only once the holder
 		// has finished.
-		const newlyLoaded = false
-		if err := tasks.AdmitUpdate(ctx, a.key, newlyLoaded); err != nil {
+		const rereadLeases = false // AdmitUpdate is called again after the load
+		if err := tasks.AdmitUpdate(ctx, a.key, rereadLeases); err != nil {
 			return false, err
 		}
 		need = commit.Latest
@@ -150,11 +152,13 @@ func (a *Activation) prepareUpdate(ctx context.Context, need commit.Freshness) (
 		return loaded, err
 	}
 
-	// A state that was loaded after the holder's fenceUpdates would commit, and waste the holder's run.
-	// So a newly loaded state needs a new read of the leases. A key without a state always does,
-	// because it has no version that the holder could have changed. Loading a state clears c.admitted.
-	newlyLoaded := !c.admitted || !a.HasState()
-	err = tasks.AdmitUpdate(ctx, a.key, newlyLoaded)
+	// AdmitUpdate may answer from a recent read of the leases. That is normally safe, because a new holder calls
+	// fenceUpdates, which makes this update's commit fail. In two cases the update would still commit, and waste the
+	// holder's run:
+	//   - The state was loaded after the holder's fenceUpdates. Loading a state clears c.admitted.
+	//   - The key has no state, so fenceUpdates has changed no version.
+	rereadLeases := !c.admitted || !a.HasState()
+	err = tasks.AdmitUpdate(ctx, a.key, rereadLeases)
 	c.admitted = err == nil
 	c.refused = err != nil
 	return loaded, err

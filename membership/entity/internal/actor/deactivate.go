@@ -61,9 +61,9 @@ func (a *Activation) cancelKill() {
 
 // killCause returns the reason that the running code may not delay the move of its key any longer, or nil if it may.
 //
-// A handler under the kind's time limit was promised that time, and would only run again after a kill. So it has a
-// grace period: its time limit, plus keys.StuckAfter for its commit. The first four cases below end the grace period
-// early. A hurried drain is among them because missing its deadline would lose the key's state.
+// A handler that runs under the kind's time limit has a grace period: the rest of that limit, plus keys.StuckAfter for
+// its commit. An earlier kill would gain little, because the handler would run again at the key's new owner. The cases
+// that precede inGrace in the switch end the grace period early.
 func (a *Activation) killCause() error {
 	a.mu.Lock()
 	w, preempted := a.work, a.preempted
@@ -71,20 +71,19 @@ func (a *Activation) killCause() error {
 	inGrace := time.Now().Before(a.graceEnd)
 	a.mu.Unlock()
 
-	epoch, _ := a.pool.config.Table.Current() // the node's current standing in its cluster
+	placement, _ := a.pool.config.Table.Current()
 
-	// miss.Lasted is how long the handler has been calling a kind that has no host. A drain waits for such a handler
-	// only for hostPatience.
-	miss := w.hostWait.Current(time.Now())
+	// The handler may be waiting in a call to a kind that has no host. A drain tolerates that wait for hostPatience.
+	waitForHost := w.hostWait.Current(time.Now())
 	switch {
 	case preempted:
 		return interrupted("an operator is changing the key")
-	case epoch.Out || epoch.Minority:
+	case placement.Out || placement.Minority:
 		return interrupted("the node is out of its cluster, or below Config.MinMembers")
-	case a.pool.DrainHurried():
+	case a.pool.DrainHurried(): // a drain that missed its deadline could lose the key's state
 		return interrupted("the host's drain is about to reach its deadline")
-	case miss.Lasted >= hostPatience && a.pool.config.Draining():
-		return interruptedBy(miss)
+	case waitForHost.Lasted >= hostPatience && a.pool.config.Draining():
+		return interruptedBy(waitForHost)
 	case inGrace:
 		return nil
 	case !w.limited: // no handler is running under the kind's time limit

@@ -35,7 +35,6 @@ func (p *Pool) check(a *Activation) {
 		return
 	}
 
-	// Decide under the lock, and act after it, because a kill and the logger may block.
 	w := p.sampleLocked(a) // the user code that the entity runs now, if any
 	if p.isIdleLocked(a) {
 		a.stop()
@@ -53,6 +52,7 @@ func (p *Pool) check(a *Activation) {
 	a.timer.Reset(p.checkIntervalLocked(a))
 	p.mu.Unlock()
 
+	// Kill or warn without the lock, because a kill takes p.mu, and the logger may block.
 	switch {
 	case limit > 0 && orphaned >= limit:
 		a.killStuck(limit, p.hangError(w, limit, evicted))

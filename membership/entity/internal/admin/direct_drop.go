@@ -45,11 +45,13 @@ func mayBeTaken(r *store.Row) bool {
 
 // endBatches follows the deletion of an alarm's row, and returns once no host can write that row again.
 //
-// An alarm that continues in batches is nearly always running, and the commit of each batch writes its row, which
-// undoes the drop. So fence makes that commit fail, and dropAgain deletes the row if the commit came first.
+// An alarm whose handler calls Tx.Continue runs in batches, one right after another. The commit of each batch writes the
+// alarm's row again, which would undo the deletion. So fence makes the commit of the running batch fail, and dropAgain
+// deletes the row if that commit came first.
 //
-// An instance may also hold a batch that has yet to start. A recall makes the instances return such rows, but they can
-// start one until the recall ends. So endBatches returns only after a round that follows a recall and finds no row.
+// A host may also have taken the row for a batch that has yet to start. A recall makes the hosts give up such rows, but
+// a host can still start the batch until the recall ends. So after a recall, endBatches calls fence and dropAgain once
+// more, and returns if the row has not been rewritten.
 func (d Direct) endBatches(ctx context.Context, kind string, alarm *store.Row) error {
 	var backoff flow.Backoff
 	recalled := false
@@ -61,7 +63,7 @@ func (d Direct) endBatches(ctx context.Context, kind string, alarm *store.Row) e
 		switch {
 		case err != nil:
 			return err
-		case rewritten: // an instance may have taken the new row, so another recall is needed
+		case rewritten: // a host may have taken the new row, so another recall is needed
 			recalled = false
 			if !backoff.Wait(ctx, flow.PollMax, nil) {
 				return ctx.Err()

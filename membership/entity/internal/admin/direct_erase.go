@@ -87,12 +87,12 @@ func (e *erasure) attempt(ctx context.Context) error {
 		MayCreate: func(string) (bool, <-chan struct{}) { return true, nil },
 	}
 
-	// Open takes the state and the metadata that a host has in memory, and there are none here. A repair takes the place
-	// of the key's activation.
-	c := mode.Open(e.key, "", "", new(repair))
+	const heldState, heldMeta = "", "" // only a host has any data of the key in memory
+	noActivation := new(repair)
+	c := mode.Open(e.key, heldState, heldMeta, noActivation)
 
-	// Load the state before deleting the messages. If the key then commits, and sends itself another message, c.Erase
-	// fails with a conflict.
+	// Load the state before deleting the messages. A handler may commit after the deletion, and send its key another
+	// message. That commit changes the version that was loaded, so c.Erase fails with a conflict.
 	const forceRead = true
 	old, _, err := c.Load(ctx, commit.Latest, forceRead)
 	if err != nil && !errors.Is(err, protocol.ErrBadState) { // unreadable metadata is replaced
@@ -110,13 +110,14 @@ func (e *erasure) attempt(ctx context.Context) error {
 	}
 	e.existed = true
 
-	// The next record has no state and no alarms. Advance clears each alarm whose new time is zero.
+	// The next record has no state and no alarms.
 	next := old
 	next.State = nil
-	next.Advance(make([]store.AlarmTime, len(old.Alarms)), dedup.Cause{Ran: dedup.NoAlarm})
+	clearedAlarms := make([]store.AlarmTime, len(old.Alarms)) // a zero time for each alarm
+	next.Advance(clearedAlarms, dedup.Cause{Ran: dedup.NoAlarm})
 
 	// If the key has a document, which Kind.Document has derived from its state, delete that too. A Document without
-	// JSON requests the deletion.
+	// JSON requests the deletion. The store requires a call of EnableDocuments before any commit that has a Document.
 	if meta, _ := dedup.ParseMeta(record.Meta); meta.Document != (dedup.DocumentHash{}) {
 		next.Document = &store.Document{Force: true}
 		if err := e.Pages.EnableDocuments(ctx); err != nil {

@@ -41,11 +41,11 @@ type listings struct {
 	delayed func(ctx context.Context, limit int) ([]store.Message, error) // may be nil
 }
 
-// find looks for the row with an ID in the listings, and returns it if it is pending. IdleUntil is the time before
-// which no host takes the row, if it is parked, postponed or delayed.
+// find looks for the row with the given ID. It returns the row if l.pending lists it, and nil if only l.delayed does.
+// If the row is parked, postponed or delayed, no host takes it before the time idleUntil.
 //
-// IdleUntil is zero for any other row, and for a row that find cannot list. That is safe, because the drop then asks
-// all hosts to confirm it. For the same reason, find ignores errors.
+// For any other row, and for a row that is not found, idleUntil is zero. A zero time is the safe answer, because the
+// caller then assumes that a host may have taken the row. So find can ignore the errors of the listings.
 func (l listings) find(ctx context.Context, id string) (_ *store.Row, idleUntil time.Time) {
 	if deadline, ok := ctx.Deadline(); ok { // a slow listing must leave time for the deletion
 		var cancel context.CancelFunc

@@ -28,7 +28,8 @@ func (h *Host) handleErase(ctx context.Context, q Request) (r Reply, err error) 
 // erase erases a key at its owner, and counts its messages and its state. A handler that still runs on another host
 // cannot commit afterward, because the version has changed, or its message is gone.
 func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
-	alarms, err := h.Program.CheckState(key, nil) // a pinned key has alarms without a state
+	// CheckState returns the alarms that the key will have without a state. A pinned key may have some.
+	alarms, err := h.Program.CheckState(key, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -57,8 +58,8 @@ func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
 		h.Log.Warn("an operator erased an entity") // its key may be personal data too
 	}
 
-	// Instances that this request cannot reach may still hold the key's rows or its state. A recall, which they read
-	// from the store, makes them give up both. A key without data needs no recall.
+	// Hosts that share the store, but that this request cannot reach, may still hold the key's rows or its state. The
+	// method recall writes a notice to the store, which makes those hosts give up both. A key without data needs none.
 	if err == nil && hadData {
 		err = h.recall(ctx)
 	}

@@ -91,7 +91,8 @@ func (h *Host) handleQuiet(ctx context.Context, q Request) (Reply, error) {
 		return Reply{}, err
 	}
 
-	// An alarm in memory affects only its own key, as a call does, so only the rows of a store need to end.
+	// In store mode, also wait for the messages and alarms that this host is running. Memory mode needs no such wait.
+	// There, the sender of each message waits for it, as above, and an alarm affects only its own key, as a call does.
 	var backoff flow.Backoff
 	for h.StoreID != "" && h.Outbox.Delivering() {
 		if !backoff.Wait(ctx, flow.PollMax, nil) {
