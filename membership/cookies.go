@@ -155,14 +155,14 @@ func (k keyring) accepts(id string) bool { return slices.Contains(k, id) }
 // is empty.
 func (c *Cluster) keyrings(ctx context.Context, v *view) map[string]keyring {
 	own, _ := c.kernel.CookieIDs()
-	rings := map[string]keyring{c.cfg.ID: own}
+	keyrings := map[string]keyring{c.cfg.ID: own}
 	others := v.alive(c.cfg.ID)
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	for ref, r := range genserver.MultiCall[keyring](ctx, c.kernel, genserver.Refs(gossipName, others...), cookiesEvent, struct{}{}) {
-		rings[strings.TrimPrefix(ref, gossipName+"@")] = r.Reply
+		keyrings[strings.TrimPrefix(ref, gossipName+"@")] = r.Reply
 	}
-	return rings
+	return keyrings
 }
 
 // Cookies returns the status of every cookie that a member holds or that has been
@@ -173,33 +173,33 @@ func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
 		return nil, fmt.Errorf("membership: cookies: %w", ErrClient)
 	}
 	v := c.view.Load()
-	rings := c.keyrings(ctx, v)
-	return v.cookies(rings, rings[c.cfg.ID]), ctx.Err()
+	keyrings := c.keyrings(ctx, v)
+	return v.cookies(keyrings, keyrings[c.cfg.ID]), ctx.Err()
 }
 
-// cookies returns the status of each cookie. rings holds each member's keyring, by the member's ID, and own is this
+// cookies returns the status of each cookie. keyrings holds each member's keyring, by the member's ID, and own is this
 // node's keyring.
-func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie) {
+func (v *view) cookies(keyrings map[string]keyring, own keyring) (cookies []Cookie) {
 	// List the cookies to which a rotation has given a phase. The ring's entry v.keys holds those phases.
-	used := false // a rotation has selected the cookie to dial with
+	selected := false // a rotation has selected the cookie to dial with
 	for _, c := range v.keys.Cookies(v.settings.Policy) {
-		for phase, p := range cookiePhases {
-			if p == c.Phase {
+		for phase, stored := range cookiePhases { // finds the exported name of c.Phase
+			if stored == c.Phase {
 				cookies = append(cookies, Cookie{ID: c.ID.String(), Phase: phase})
 			}
 		}
-		used = used || c.Phase == placement.CookieUsed
+		selected = selected || c.Phase == placement.CookieUsed
 	}
 
 	// Add the other cookies that some member has, as accepted. Until a rotation selects a cookie, the one that this
 	// node dials with counts as used.
-	for _, ring := range rings {
-		for _, id := range ring {
+	for _, ids := range keyrings {
+		for _, id := range ids {
 			if slices.ContainsFunc(cookies, func(c Cookie) bool { return c.ID == id }) {
 				continue
 			}
 			phase := CookieAccepted
-			if !used && own.uses(id) {
+			if !selected && own.uses(id) {
 				phase = CookieUsed
 			}
 			cookies = append(cookies, Cookie{ID: id, Phase: phase})
@@ -207,23 +207,23 @@ func (v *view) cookies(rings map[string]keyring, own keyring) (cookies []Cookie)
 	}
 
 	for i := range cookies {
-		cookies[i].Behind = behind(rings, cookies[i].ID, cookies[i].Phase)
+		cookies[i].Behind = behind(keyrings, cookies[i].ID, cookies[i].Phase)
 	}
 	slices.SortFunc(cookies, func(a, b Cookie) int { return strings.Compare(a.ID, b.ID) })
 	return cookies
 }
 
 // behind returns the members whose keyrings do not reflect the cookie's phase.
-func behind(rings map[string]keyring, id string, phase CookiePhase) (members []string) {
-	for member, ring := range rings {
-		ok := len(ring) > 0
+func behind(keyrings map[string]keyring, id string, phase CookiePhase) (members []string) {
+	for member, k := range keyrings {
+		ok := len(k) > 0
 		switch phase {
 		case CookieUsed:
-			ok = ring.uses(id)
+			ok = k.uses(id)
 		case CookieAccepted:
-			ok = ring.accepts(id)
+			ok = k.accepts(id)
 		case CookieDropped:
-			ok = ok && !ring.accepts(id)
+			ok = ok && !k.accepts(id)
 		}
 		if !ok {
 			members = append(members, member)
@@ -255,7 +255,7 @@ func (c *Cluster) RotateCookie(ctx context.Context, id string, to CookiePhase) e
 
 // rotate does the work of RotateCookie.
 func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
-	name, ok := placement.ParseCookieID(id)
+	parsedID, ok := placement.ParseCookieID(id)
 	if !ok {
 		return fmt.Errorf("invalid cookie ID, want 16 hexadecimal digits: %w", ErrCookie)
 	}
@@ -273,8 +273,8 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 	}
 
 	// Refuse a step that would lock out a member, judging by the cookies that the members have now.
-	rings := c.keyrings(ctx, v)
-	if err := v.ready(rings, rings[c.cfg.ID], id, to); err != nil {
+	keyrings := c.keyrings(ctx, v)
+	if err := v.ready(keyrings, keyrings[c.cfg.ID], id, to); err != nil {
 		return err
 	}
 
@@ -285,21 +285,21 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 		if phasesChanged && !n.Alone() {
 			return n.Refuse(ErrChanged, out)
 		}
-		return n.Rotate(now, name, phase, out)
+		return n.Rotate(now, parsedID, phase, out)
 	})
 	return err
 }
 
 // ready returns an error if a rotation step would lock out members.
-func (v *view) ready(rings map[string]keyring, own keyring, id string, to CookiePhase) error {
-	cookies := v.cookies(rings, own)
+func (v *view) ready(keyrings map[string]keyring, own keyring, id string, to CookiePhase) error {
+	cookies := v.cookies(keyrings, own)
 	used := slices.IndexFunc(cookies, func(c Cookie) bool { return c.Phase == CookieUsed })
 	isUsed := used >= 0 && cookies[used].ID == id
 	var late []string
 	var why string
 	switch {
 	case to == CookieUsed:
-		late, why = behind(rings, id, CookieAccepted), "did not confirm accepting the cookie"
+		late, why = behind(keyrings, id, CookieAccepted), "did not confirm accepting the cookie"
 	case isUsed:
 		return fmt.Errorf("it is in use; switch to another cookie first: %w", ErrCookie)
 	case to == CookieDropped && used < 0:

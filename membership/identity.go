@@ -41,9 +41,11 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	}
 	r.Allow = func(q transport.Request) bool {
 		switch {
-		case q.Server == gossipName && q.Cast:
+		case q.Server == gossipName && q.Cast: // screen and mayReceive filter gossip by its content
 			return true
-		case q.Incoming: // an unidentified peer may be a kernel without membership, which never states a ring
+		case q.Incoming:
+			// A node of another ring may send only admin commands. An unidentified peer may send any request, because it
+			// may be a kernel without membership, which never states a ring.
 			return rel == identity.Unidentified || q.Server == EndpointName
 		}
 		// The request is outgoing, and only admin commands may pass. If this ring lists the peer's ID, the command is

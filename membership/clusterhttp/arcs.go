@@ -29,41 +29,41 @@ type Arcs struct {
 // NewArcs returns the arcs of a ring, in O(points) time. A key belongs to the first point
 // at or after it, so each arc ends at a point.
 func NewArcs(ring *hashring.Snapshot) Arcs {
-	p := Arcs{Circle: circleSize, Exact: true, Nodes: []string{}, Arcs: []Arc{}}
+	drawing := Arcs{Circle: circleSize, Exact: true, Nodes: []string{}, Arcs: []Arc{}}
 	index := make(map[string]uint64)
 	for n := range ring.Nodes() {
-		index[n.ID] = uint64(len(p.Nodes))
-		p.Nodes = append(p.Nodes, n.ID)
+		index[n.ID] = uint64(len(drawing.Nodes))
+		drawing.Nodes = append(drawing.Nodes, n.ID)
 	}
-	if len(p.Nodes) == 0 {
-		return p
+	if len(drawing.Nodes) == 0 {
+		return drawing
 	}
 
-	// next is the first position that no arc covers yet, and first is the owner of the first point.
-	first, next := uint64(0), uint64(0)
+	// next is the first position that no arc covers yet.
+	firstOwner, next := uint64(0), uint64(0)
 	for point := range ring.All() {
-		if next == 0 { // the first point; every later turn has next > 0
-			first = index[point.Node]
+		if next == 0 { // true only for the first point
+			firstOwner = index[point.Node]
 		}
 
 		// A point's arc runs from next up to and including the point.
 		if point.Position >= next { // of several points at one position, the first owns it
-			p.Arcs = join(p.Arcs, Arc{point.Position + 1 - next, index[point.Node]})
+			drawing.Arcs = join(drawing.Arcs, Arc{point.Position + 1 - next, index[point.Node]})
 			next = point.Position + 1
 		}
 	}
 
 	// The positions after the last point wrap around to the first.
 	if next < circleSize {
-		p.Arcs = join(p.Arcs, Arc{circleSize - next, first})
+		drawing.Arcs = join(drawing.Arcs, Arc{circleSize - next, firstOwner})
 	}
 
 	// If there are too many arcs, approximate them. coarse gives each of arcsMax equal parts to the owner of its
 	// midpoint.
-	if len(p.Arcs) > arcsMax {
-		p.Arcs, p.Exact = coarse(ring, index), false
+	if len(drawing.Arcs) > arcsMax {
+		drawing.Arcs, drawing.Exact = coarse(ring, index), false
 	}
-	return p
+	return drawing
 }
 
 // join appends an arc, or extends the last one if it has the same owner.

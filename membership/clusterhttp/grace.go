@@ -57,28 +57,32 @@ func (p *gracePeriod) end() {
 func (h *Handler) watchAgreement() {
 	closed := h.cluster.Kernel().Done()
 	for {
+		// Discard the signal of an earlier disagreement. It would end the wait below although nothing new has happened.
 		select {
 		case <-h.grace.started:
-			// Discard a pending signal, because agreement is about to be checked anyway.
 		default:
 		}
 
-		// While the members agree, wait until the membership changes or a probe finds a disagreement. A change starts
-		// the grace period, because agreement is unconfirmed until the next check.
+		// Get the channel before the check, so that a change during the check is not missed.
 		updated, out := h.cluster.Updated(), h.cluster.Out()
 		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
 		h.grace.record(time.Now(), agree)
+
+		// While the members agree, no further check is needed.
 		if agree {
 			select {
 			case <-updated:
-				h.grace.record(time.Now(), false)
-			case <-h.grace.started:
+				// The membership has changed. That starts the grace period, which lasts until a check finds agreement.
+				const confirmed = false
+				h.grace.record(time.Now(), confirmed)
+			case <-h.grace.started: // a readiness probe has found a disagreement
 			case <-closed:
 				return
 			}
 		}
 
-		// A node that has been out of the ring must agree with the members again before it is ready.
+		// A node that has been out of the ring gets no grace period, and must agree with the members again before it is
+		// ready. out predates the check and the wait, so ask again.
 		if out || h.cluster.Out() {
 			h.grace.end()
 		}

@@ -11,8 +11,8 @@ import (
 func (h *Handler) route(r *http.Request) string {
 	rest := strings.TrimPrefix(r.URL.Path, "/")
 
-	// If the path differs from the one that the client sent, a wrapper such as http.StripPrefix has removed a prefix.
-	// If the rest is a route, that prefix was the whole mount point. Otherwise the steps below remove the remainder.
+	// If the path differs from the path that the client sent, a wrapper such as http.StripPrefix has removed a prefix.
+	// That prefix was the whole mount point if rest is a known route. If not, the steps below remove more.
 	if _, known := h.routes[rest]; known && requestedPath(r) != r.URL.EscapedPath() {
 		return rest
 	}
@@ -22,11 +22,12 @@ func (h *Handler) route(r *http.Request) string {
 		if below, ok := strings.CutPrefix(rest, prefix); ok && (below == "" || below[0] == '/') {
 			return strings.TrimPrefix(below, "/")
 		}
-		return rest
+		return rest // the prefix is already gone, for example because a reverse proxy has removed it
 	}
 
-	// Otherwise the mount point comes from the pattern that the router has matched. A pattern for a whole subtree, such
-	// as "/cluster/", is the mount point. A pattern for one path, such as "/cluster/readyz", may end with the route.
+	// Without a configured prefix, the mount point comes from the pattern that the router has matched. A pattern for a
+	// whole subtree, such as "/cluster/", is the mount point. A pattern for one path, such as "/cluster/readyz", may end
+	// with the route.
 	_, pattern, ok := strings.Cut(r.Pattern, "/") // drops the method and the host
 	if !ok {
 		return rest // no router has set a pattern, so the handler is at the root

@@ -133,7 +133,8 @@ func (c *queueCache) startIfDue(admin entity.Admin, kind string) (_ *listing, ru
 		c.kinds = make(map[string]*listing)
 	}
 
-	// Drop the listings that nobody has asked for lately, so that an old one is never shown as current.
+	// Drop the results that are older than listTime, so that they are not shown as current. Requests renew a result,
+	// so these belong to kinds that nobody has asked for lately.
 	maps.DeleteFunc(c.kinds, func(_ string, l *listing) bool { return l.running == nil && time.Since(l.last.Time) > listTime })
 	l := c.kinds[kind]
 	if l == nil {
@@ -141,7 +142,8 @@ func (c *queueCache) startIfDue(admin entity.Admin, kind string) (_ *listing, ru
 		c.kinds[kind] = l
 	}
 
-	if l.running == nil && time.Since(l.last.Time) >= listInterval {
+	due := time.Since(l.last.Time) >= listInterval // true for a new entry, whose Time is zero
+	if l.running == nil && due {
 		l.running = make(chan struct{})
 		go func() {
 			next := listQueue(admin, kind)

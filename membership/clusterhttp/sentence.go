@@ -50,7 +50,10 @@ func sentence(e membership.Event) string {
 		membership.Resync:             fmt.Sprintf("missed events %d to %d: read the member list again", e.From, e.Seq),
 	}[e.Kind]
 	text = cmp.Or(text, safeID(string(e.Kind))+" "+node) // a kind from a later release
-	if e.Kind == membership.Resync && e.Seq < e.From {   // the reader's position belongs to an earlier process
+
+	// Each process numbers its events from 1. If the range of missed events runs backward, the reader has asked for a
+	// number that this process has not reached, and so has that number from an earlier process.
+	if e.Kind == membership.Resync && e.Seq < e.From {
 		text = "this node restarted: read the member list again"
 	}
 

@@ -35,7 +35,8 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 		return // the reply ends with its header, and the client will reuse the connection
 	}
 
-	// Server.Shutdown waits for handlers without canceling them, so the stream must end by itself.
+	// http.Server.Shutdown waits for handlers without canceling them. So the stream ends when this channel is closed,
+	// which happens at the start of the server's shutdown.
 	shutdown := h.shutdowns.of(r)
 
 	// Turn the iterator into a channel, so that the loop below can also send keep-alive comments.

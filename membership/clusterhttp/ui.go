@@ -32,7 +32,7 @@ func slotsOf(s state) map[string]any {
 	replicas := "unspecified"
 	if s.Replicas != 0 {
 		replicas = strconv.Itoa(s.Replicas)
-	} else if slices.ContainsFunc(s.Stores, func(s StoreStats) bool { return s.State == "unavailable" }) {
+	} else if slices.ContainsFunc(s.Stores, func(store StoreStats) bool { return store.State == "unavailable" }) {
 		replicas = "unknown"
 	}
 
@@ -41,8 +41,8 @@ func slotsOf(s state) map[string]any {
 	if s.Out {
 		memberItem = leaverRow
 	}
-	own := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return s.Internal })
-	internal := slices.DeleteFunc(slices.Clone(s.Servers), func(s server) bool { return !s.Internal })
+	programServers := slices.DeleteFunc(slices.Clone(s.Servers), func(srv server) bool { return srv.Internal })
+	internalServers := slices.DeleteFunc(slices.Clone(s.Servers), func(srv server) bool { return !srv.Internal })
 
 	// A registered node finds its peers through a database, and may run without a ring. The style sheet then hides the
 	// parts that describe a ring.
@@ -65,8 +65,8 @@ func slotsOf(s state) map[string]any {
 		"members":         lines(urgentFirst(s.Members), memberItem),
 		"entities":        lines(s.Entities, entityRow),
 		"links":           lines(s.Links, linkRow),
-		"servers":         lines(own, serverRow),
-		"internalServers": lines(internal, serverRow),
+		"servers":         lines(programServers, serverRow),
+		"internalServers": lines(internalServers, serverRow),
 
 		"hideProblems": markupIf(len(s.Problems) == 0, " hidden"),
 		"hidePools":    markupIf(len(s.Pools) == 0, " hidden"),

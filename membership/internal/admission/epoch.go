@@ -9,6 +9,7 @@ import (
 )
 
 // This file has the rules for a node that meets a later epoch. It uses these terms:
+//   - A node's tables hold an entry and a liveness record for each node. An entry consists of operations.
 //   - A tombstone is an entry that puts a node out of the ring.
 //   - A collection deletes old tombstones, and begins a new epoch.
 //   - An invitation is a Meet or a Welcome, the two messages by which nodes come to be in one ring. in.Self is the
@@ -62,11 +63,12 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 		// The sender is one collection ahead, and its epoch lists the tombstones that it has deleted.
 		return rule("child", Advance)
 	case f.follows(in.Epoch):
-		// Two members have collected at once, so the two epochs have the same parent. The greater epoch ID wins.
+		// Two members have collected at once, so the two epochs have the same parent. The sender's epoch has the greater
+		// ID, and wins.
 		return rule("sibling", Switch)
 	case f.overtaken(in):
-		// The sender's last Hello shows it in this node's epoch, so the invitation seems outdated. Ignoring it is safe,
-		// because the sender repeats a current one. Dropping the tables, as below, cannot be undone.
+		// The sender's last Hello shows it in this node's epoch, so the invitation seems outdated. The cases below drop
+		// the tables, which cannot be undone. Ignoring is safe, because the sender repeats an invitation that still holds.
 		return rule("overtaken", Ignore)
 
 	// In the remaining cases, the tables may hold operations whose tombstones the sender's ring has deleted. Merging

@@ -114,37 +114,40 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 
 	// Relate the sender's epoch to this node's. An adopted epoch does not count as later, because reaching it has
 	// deleted none of this ring's entries.
-	same := in.Epoch.Number() == f.Ring.Epoch
-	later := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
-	next := later && f.follows(in.Epoch) // one step ahead: accepting would merge the deleted tombstones
-	gap := later && !next                // further ahead: accepting would drop this node's tables
+	sameEpoch := in.Epoch.Number() == f.Ring.Epoch
+	laterEpoch := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
 
-	// deleted is the tombstone of this node that the sender's last collection has deleted, if any.
+	// The node enters the next epoch by merging the tombstones that its collection has deleted, in.Epoch.Tombs. Across
+	// a gap, it can follow only by dropping its tables.
+	nextEpoch := laterEpoch && f.follows(in.Epoch)
+	gap := laterEpoch && !nextEpoch
+
+	// deletedTomb is the tombstone of this node that the sender's last collection has deleted, if any.
 	//
 	// unaffected lists this node's ring IDs that the sender's collections cannot have touched. There are some if this
 	// node's ring has merged an outdated copy of the sender's ring with a third ring.
-	own, deleted, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
+	own, deletedTomb, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
 
 	switch {
-	case next && f.defendsPeers(in.From, in.Epoch.Tombs), (next || same) && f.defendsPeers(in.From, in.Entries):
+	case nextEpoch && f.defendsPeers(in.From, in.Epoch.Tombs), (nextEpoch || sameEpoch) && f.defendsPeers(in.From, in.Entries):
 		// The sender's side has evicted a member that this node sees alive. The eviction is among the tombstones that
 		// this node would merge to enter the next epoch, or in the table that the invitation carries.
 		return rule("evicts-peer", Contest)
 	case f.claimsOut(in.Peer):
 		// The sender's entry for this node shows it as out. Claim decides whether to contest or accept that.
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
-	case next && f.claimsOut(deleted), !same && deleted.Supersedes(own):
-		// The sender has put this node out, and has already deleted the tombstone. From the next epoch, any tombstone
-		// that this node has not seen counts. From this node's own epoch, none does. From any other epoch, the
-		// tombstone must supersede the node's whole entry.
-		return rule("collected", f.Claim(in.From, deleted).Action)
+	case nextEpoch && f.claimsOut(deletedTomb), !sameEpoch && deletedTomb.Supersedes(own):
+		// The sender's ring has put this node out, and has already deleted the tombstone. That is a claim if the sender
+		// is in the next epoch, and this node has not seen the tombstone. It is also a claim if the two epochs differ in
+		// any way, and the tombstone supersedes an operation that this node's entry still holds.
+		return rule("collected", f.Claim(in.From, deletedTomb).Action)
 	case gap && !f.Leaving && f.diverged(in):
 		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
-		// side is known.
+		// side is known. A node that is leaving keeps its tables anyway.
 		return rule("diverged", Contest)
 	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):
-		// This node merely lags: it has not put the sender out, and its side could not stand alone without the members
-		// of the third ring. Those members must not make it count as a side of a fork.
+		// This node's ring has merged with a third ring, whose members may make its side look like a majority. Without
+		// those members, the side could not stand alone. It has not put the sender out either, so it merely lags.
 		return rule("merged-with-outdated", Accept)
 	case gap && in.Peer.Hash() != own.Hash():
 		// If this node merely lagged, the sender would have the same entry for it. So the sender has forgotten it or
@@ -263,16 +266,16 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 	return !e.Present(f.Policy) && placement.Fenced(e, f.own())
 }
 
-// Fork decides whether a node gives up its ring for the ring of the sender of a Fork message. repeated reports whether
-// the fork has been known on this link for long enough to trust the sender's count of its side.
+// Fork decides whether a node gives up its ring for the ring of the sender of a Fork message. countSettled reports
+// whether the fork has been known on this link for long enough to trust the sender's count of its side.
 //
 // m.Side is that count, and m.Peer is the sender's entry for this node. m.Reply is set if the message answers a Fork of
 // this node. A reply is not answered, so that the exchange ends.
-func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
+func (f *Facts) Fork(from string, m *message.Fork, countSettled bool) (v Verdict) {
 	defer f.Observer.Note("Fork", &v)
 
-	// Ignore the message if this node is leaving, if the two rings share no ID, or if m.Peer is another node's entry.
-	if f.Leaving || !f.Ring.SharesID(m.Ring) || m.Peer != EntryFor(f.ID, m.Peer) {
+	entryOfAnotherNode := m.Peer != EntryFor(f.ID, m.Peer)
+	if f.Leaving || !f.Ring.SharesID(m.Ring) || entryOfAnotherNode {
 		return rule("no-common-ring", Ignore)
 	}
 	if m.Reply && f.Peer(from).Crossed {
@@ -293,12 +296,14 @@ func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
 		return rule("larger-side", Contest)
 	case order <= 0:
 		return rule("answered", Stay)
+
 	// The sender's side wins. The remaining cases decide whether this node may move there without an operator.
 	case m.Meeting || f.Peer(from).Requested:
 		// One of the two nodes has explicitly asked to meet the other.
 		return rule("explicit", ChangeSides)
-	case m.Listed && !repeated:
-		// The sender may count members that are about to turn out to be on this side.
+	case m.Listed && !countSettled:
+		// The sender's ring still lists this node. But the fork is new, so the sender's count may include members that
+		// are really on this side. Wait for a later Fork.
 		return rule("count-unsettled", Stay)
 	case m.Listed:
 		// The sender's ring still lists this node, so joining it undoes no removal.

@@ -100,13 +100,14 @@ func (p Past) With(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 			exits = append(exits, earlier)
 		}
 	}
-	if latest.Own != nil { // otherwise the node had no entry, so there is no exit to record
+	if latest.Own != nil {
 		exits = append(exits, latest)
 	} else {
+		// The node had no entry, so there is no exit to record. Past.Epoch remains the epoch of the previous exit.
 		epoch = p.Epoch
 	}
 
-	// Own is derived from the exits, so it is computed again.
+	// Past.Own is the merge of all exits, so compute it again.
 	next := Past{RingIDs: all, Epoch: epoch, Exits: exits, ring: p.ring.With(all)}
 	for _, x := range exits {
 		next.Own = placement.Merge(next.Own, x.Own)

@@ -87,18 +87,17 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// e also has operations of other authors. If one of those is an eviction, keep only the part, provided that it is
-	// separable: each of its operations records which operations it has superseded.
+	// e also has operations of other authors. If such an operation is an eviction, keep only the part. That requires a
+	// separable part, in which each operation records the operations that it has superseded.
 	for dot, op := range e.Ops() {
 		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
 			return part // the whole entry could put out a member of the side that has won a fork
 		}
 	}
 
-	// theirs is the sender's entry for the same node. known reports whether the invitation shows that entry, or its
-	// absence.
-	theirs, known := in.entry(f.ID, e.Key())
-	for dot := range theirs.Ops() {
+	// shown is false if the invitation does not reveal whether the sender has an entry for this ID.
+	senderEntry, shown := in.entry(f.ID, e.Key())
+	for dot := range senderEntry.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
 			// The sender still has an operation that e has seen, by an author that is not kept. A collection deletes a
 			// whole entry, so the sender's ring has not collected this one, and all of e is current.
@@ -111,13 +110,14 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// An earlier release has written the part, and has not recorded what it superseded. That matters only if e has
-	// superseded all operations of an author that is not kept. The part would forget them, so one that the sender still
-	// has could become current again.
+	// The part is not separable, for example because an earlier release has written it. It then lacks the record that
+	// it has superseded operations of other authors. If the sender still has such an operation, a merge would make the
+	// operation current again.
 	//
-	// If the sender's entry is known, the loop above has ruled that out, and the part is safe. If it is unknown, drop
-	// the entry. The node that e describes decides later, when the sender shows it that entry.
-	if !known && hasSupersededAuthor(e, kept) {
+	// If the invitation shows the sender's entry, the loop above has ruled that out. If not, the risk exists when e has
+	// superseded all operations of an author that is not kept, so drop such an entry. The node that e describes decides
+	// later, when it receives the sender's entry.
+	if !shown && hasSupersededAuthor(e, kept) {
 		return nil
 	}
 	return part

@@ -48,8 +48,8 @@ func (m *mirror[V]) request() (page []message.Branch) {
 }
 
 // receive applies the items of a message. A table consists of buckets, each with its own hash, and listed names the
-// buckets that the message completes. A large bucket is split over several messages. leading marks all but the last of
-// those, whose items are only set aside.
+// buckets that the message completes. A large bucket is split over several messages. leading is set if the message
+// completes no bucket. Its items are then kept in m.loose until the rest arrives.
 func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 	m.loose = append(m.loose, items...)
 	if leading {
@@ -65,7 +65,7 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 
 	for _, at := range listed {
 		announced, wanted := m.want[at]
-		if !wanted {
+		if !wanted { // not requested in this round, or already received
 			continue
 		}
 		delete(m.want, at)
@@ -73,7 +73,9 @@ func (m *mirror[V]) receive(listed []uint8, items []V, leading bool) {
 		// Replace the bucket in a copy of the table, and compare its hash with the announced one.
 		next := m.next.Clone()
 		next.SetBucket(at, byBucket[at])
-		exact := next.Branch(int(at / merkle.Fanout))[at%merkle.Fanout] == announced
+		bucketHash := next.Branch(int(at / merkle.Fanout))[at%merkle.Fanout] // a branch holds the hashes of Fanout buckets
+		exact := bucketHash == announced
+
 		// Another hash means that the bucket has changed again, or that a part of it was lost. A lost part must not
 		// make members disappear, so an inexact bucket is taken only if it does not shrink the table.
 		m.exact = m.exact && exact
