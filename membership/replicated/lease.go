@@ -27,12 +27,13 @@ const (
 	// usualLease is the length of a lease, unless the member's last write has shown that it needs a longer one.
 	usualLease = 500 * time.Millisecond
 
-	// byteTime lengthens the lease of a large write, which may wait behind others on a slow link. If such a write
+	// byteTime lengthens the lease of a write that may wait behind others on a slow link. If such a write
 	// lapsed, its second attempt would lengthen that queue. With the margin of a lease, it allows for 1 Mbit/s.
 	byteTime = 6 * time.Microsecond
 
 	// largeWrite is the size from which a write is too costly to send twice. Its caller first asks for a reading if it
-	// has none, and allows for all values in flight.
+	// has none, and allows for all values in flight. A smaller write allows only for the small ones, because
+	// a long lease also delays the return of a call that is canceled, or whose member has crashed.
 	largeWrite = 4 << 10
 
 	// maxDrift is the inverse of the share by which a member's clock may run slower than its caller's.
@@ -70,15 +71,21 @@ func (q keyRequest) replacesAll(op string) bool {
 
 // leases holds what a caller needs to choose its leases. The zero value is ready to use.
 type leases struct {
-	clocks  memberNotes[memberClock] // by the member's server
-	sending atomic.Int64             // the bytes of the values in flight to all members, which may share a link
+	clocks memberNotes[memberClock] // by the member's server
+
+	// The bytes of the values in flight to all members, which may share a link.
+	smallBytes, largeBytes atomic.Int64
 }
 
 // forward sends one of keyOps. It gives the request a lease if it needs one, and repeats it while that lapses.
 func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	size := int64(q.size())
-	g.sending.Add(size)
-	defer g.sending.Add(-size)
+	inFlight := &g.smallBytes
+	if size >= largeWrite {
+		inFlight = &g.largeBytes
+	}
+	inFlight.Add(size)
+	defer inFlight.Add(-size)
 	if !q.replacesAll(op) {
 		return g.ask(ctx, answerTimeout, op, q)
 	}
@@ -108,9 +115,9 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 func (g gateway) sendLeased(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	sent := time.Now()
 	deadline := limit{ctx, sent.Add(answerTimeout)}.end()
-	var sending int64
+	sending := g.smallBytes.Load()
 	if q.size() >= largeWrite {
-		sending = g.sending.Load()
+		sending += g.largeBytes.Load()
 	}
 	lease, end := g.clocks.get(g.ref).grant(sent, deadline, sending)
 	q.Lease = &lease

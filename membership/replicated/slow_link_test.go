@@ -27,6 +27,8 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 		{"one value at 1 Mbit/s", 1, 1, 450_000, 125_000},
 		{"a few large values", 32, 16, 200_000, 500_000},
 		{"many values", 96, 48, 50_000, 600_000},
+		{"many small values", 192, 192, 3000, 125_000},
+		{"values just below the size of a large write", 250, 250, largeWrite - 96, 125_000},
 	}
 	for _, tt := range tests {
 		scenario(t, 3, func(c *cluster) {
@@ -35,6 +37,11 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 			}
 			client := c.addClient("client")
 			c.WaitAgree()
+			if tt.size < largeWrite { // the first small overwrite at each member is sent twice
+				for i := range 20 {
+					c.ok(client.Set(c.Context(), fmt.Sprint("first", i), nil))
+				}
+			}
 			c.limitUplink("client", 15*ms, tt.rate)
 
 			var callers sync.WaitGroup
