@@ -44,7 +44,8 @@ const childPrefix = "$/"
 //     previous one have returned, or have run for 5 seconds.
 //   - A stopping child waits for its deferred replies, including those of [Async] functions. If the key's next child is
 //     waiting, they get four fifths of the kernel's call timeout, which is 4 seconds by default. The calls that are
-//     still open then fail with [transport.ErrStopped], so that a long poll does not block its key.
+//     still open then fail with [transport.ErrStopped], so that a long poll does not block its key. The next child
+//     waits up to 5 more seconds for their Async functions to return.
 //   - A crash fails the calls that the child has begun to handle. The child restarts if more requests are
 //     queued. A failed init fails the queued requests, and the next request tries again. No other key is affected.
 //   - A child's mailbox treats the policy [Block] as [Reject], so that a full child does not delay other keys.

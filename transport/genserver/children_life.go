@@ -23,7 +23,8 @@ import (
 )
 
 // onStopTime is the time for which the next child of a key waits for the OnStop functions of the previous one. It waits
-// as long for the running handler of a child that was killed, or that has crashed in an Async function.
+// as long for the running handler of a child that was killed, or that has crashed in an Async function, and for the
+// Async functions whose calls awaitEnd has failed.
 const onStopTime = shutdownTime
 
 // initTime limits the init function of a child. No caller's deadline applies to that function, so one that hangs, as in a
@@ -107,6 +108,19 @@ func (c *keyedChild) awaitEnd() {
 		for _, r := range calls {
 			c.ep.settle(r, answered, nil, transport.ErrStopped)
 		}
+	}
+
+	if waited >= checks {
+		c.awaitAsyncs()
+	}
+}
+
+// awaitAsyncs waits up to onStopTime for the Async functions of an ended child. Their contexts have been canceled, but
+// one may still complete a write, which the next child's init function must see.
+func (c *keyedChild) awaitAsyncs() {
+	deadline := time.Now().Add(onStopTime)
+	for c.ep.asyncs.Load() > 0 && time.Now().Before(deadline) {
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 

@@ -623,3 +623,49 @@ func TestDeferredCallOfAStoppingChildDoesNotBlockItsKey(t *testing.T) {
 		})
 	}
 }
+
+// The Async function of a call that has been failed may still complete its write.
+func TestNextChildLoadsTheLateWriteOfAnAsyncFunction(t *testing.T) {
+	tests := []struct {
+		name  string
+		write time.Duration
+		want  int
+	}{
+		{"just after its call has failed", 4500 * time.Millisecond, 7},
+		{"seconds after that", 8 * time.Second, 7},
+		{"a function that hangs does not block the key", 20 * time.Second, 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			everywhere(t, func(p *place) {
+				b := new(bank)
+				b.configure = func(s *genserver.Server, key string) {
+					waitFor.On(s.Name()).Handle(s, func(ctx context.Context, from genserver.From, d time.Duration) (int, error) {
+						return genserver.Async(ctx, from, func(context.Context) (int, error) {
+							time.Sleep(d)
+							b.store(key, 7)
+							return 0, nil
+						})
+					})
+				}
+				p.start("accounts", func(ctx context.Context, s *genserver.Server) error {
+					err := b.init(ctx, s)
+					b.children.Route(waitFor, func(time.Duration) string { return "ada" })
+					return err
+				})
+
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				go waitFor.Call(ctx, p.here, p.there.ID(), tt.write)
+				settle()
+				b.children.Stop("ada")
+
+				sum, err := depositTo.Call(ctx, p.here, p.there.ID(), deposit{Key: "ada"})
+				if sum != tt.want || err != nil {
+					p.t.Errorf("the next child has %d and the error %v, want %d", sum, err, tt.want)
+				}
+				elapse(tt.write)
+			})
+		})
+	}
+}
