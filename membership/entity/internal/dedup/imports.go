@@ -13,8 +13,7 @@ import (
 // maxImportedMessages limits the IDs in the [Imports] of a key, and so their size to 144 KiB. It equals the default of
 // Kind.MaxQueue, so the mark is exact even if a host's whole outbox was addressed to one key.
 //
-// A repeated import decodes the mark for each message, so its cost grows with the square of this limit. The encoding
-// holds at most wire.ItemsMax items.
+// The encoding holds at most wire.ItemsMax items.
 const maxImportedMessages = 16384
 
 // Imports is the mark that imports leave on a key in memory mode. It tells a later import which messages the key may
