@@ -22,7 +22,8 @@ import (
 //
 // Ring returns the same snapshot, without allocating, until the ring changes. See [Pool.RingChanges].
 func (p *Pool) Ring() *hashring.Snapshot {
-	// Fast path: the cached ring was built from the current view.
+	// Fast path: the cached ring was built from the current view, last.of. hasNoRing also depends on the seed search,
+	// so its result can change while the view stays the same.
 	r := &p.ring
 	if last, v := r.last.Load(), p.c.view.Load(); last != nil && last.of == v && last.empty == p.hasNoRing(v) {
 		return last.ring
@@ -33,9 +34,9 @@ func (p *Pool) Ring() *hashring.Snapshot {
 	v := p.c.view.Load()
 	last, empty := r.last.Load(), p.hasNoRing(v)
 
-	// r.ring is updated with the differences between the views base and v. Normally base is the cached view. Start from
-	// an empty view and ring instead if the last update failed, the settings have changed, or the node has gained or
-	// lost its ring.
+	// Normally, apply only the differences between the cached view and v to r.ring. Start from an empty view and ring
+	// instead if nothing is cached, the last update failed, the settings have changed, or the node has gained or lost
+	// its ring.
 	base := new(view)
 	updatable := last != nil && !last.outdated && last.of.settings == v.settings && last.empty == empty
 	if updatable {

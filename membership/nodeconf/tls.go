@@ -42,7 +42,8 @@ func (f TLSFiles) Config(name func(flag string) string) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", name("tls-cert"), name("tls-key"), err)
 		}
-		if cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0]); err != nil { // a GODEBUG setting can leave it nil
+		// TLSReloader and LacksUsage read cert.Leaf, which tls.X509KeyPair leaves nil under a GODEBUG setting.
+		if cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0]); err != nil {
 			return nil, fmt.Errorf("%s: %w", name("tls-cert"), err)
 		}
 		c.Certificates = []tls.Certificate{cert}

@@ -134,7 +134,8 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 
 	// Another handshake may have read the store meanwhile. A peer registers before it connects, so a read that began
 	// after asked is conclusive. An earlier read may have missed the peer's entry.
-	if !r.lookedUp.After(asked) && !r.latest.Load().HasKey(key) {
+	readSinceAsked := r.lookedUp.After(asked)
+	if !readSinceAsked && !r.latest.Load().HasKey(key) {
 		if !sleep(ctx, time.Until(r.lookedUp.Add(lookupInterval))) {
 			return context.Cause(ctx)
 		}

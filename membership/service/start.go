@@ -47,7 +47,7 @@ func Start(ctx context.Context, store *Store, c Config) (*App, error) {
 	case <-a.service.ready:
 		return a, nil
 	case <-a.stopped:
-		return nil, a.Close()
+		return nil, a.Close() // returns the error of the start
 	case <-ctx.Done():
 	}
 

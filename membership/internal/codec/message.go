@@ -164,12 +164,12 @@ func ParseMessage(data []byte) (message.Message, error) {
 	switch kind, body := data[0], data[1:]; kind {
 	case kindPing:
 		p, err := parse[ping](body)
-		body := &liveness.Ping{Seq: p.Seq, Round: p.Round, For: p.For, Recs: p.Recs}
-		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time}, cmp.Or(err, checkList(p.Recs))
+		msg := &liveness.Ping{Seq: p.Seq, Round: p.Round, For: p.For, Recs: p.Recs}
+		return &message.Probe{Body: msg, Digest: p.Digest, Time: p.Time}, cmp.Or(err, checkList(p.Recs))
 	case kindAck:
 		p, err := parse[ack](body)
-		body := &liveness.Ack{Seq: p.Seq, Round: p.Round, Reach: p.Reach, Recs: p.Recs}
-		return &message.Probe{Body: body, Digest: p.Digest, Time: p.Time, Asked: p.Asked}, cmp.Or(err, checkList(p.Recs))
+		msg := &liveness.Ack{Seq: p.Seq, Round: p.Round, Reach: p.Reach, Recs: p.Recs}
+		return &message.Probe{Body: msg, Digest: p.Digest, Time: p.Time, Asked: p.Asked}, cmp.Or(err, checkList(p.Recs))
 	case kindPingReq:
 		p, err := parse[pingReq](body)
 		return &message.Probe{Body: &liveness.PingReq{Seq: p.Seq, Target: p.Target}}, err

@@ -57,7 +57,7 @@ func MarshalState(s effect.State) ([]byte, error) {
 // UnmarshalState decodes the output of [MarshalState].
 func UnmarshalState(data []byte) (s effect.State, err error) {
 	saved := new(savedState)
-	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
+	err = wire.UnmarshalOwn(data, saved) // a saved table may exceed the limit on the items of a message
 
 	// Reject list elements that are null or have no ID. The checks run even if decoding has failed, and cmp.Or keeps
 	// the first error.
@@ -78,7 +78,7 @@ func UnmarshalState(data []byte) (s effect.State, err error) {
 	s.Past.Exits = saved.PastExits
 	s.Past.Arrival = saved.Arrival
 
-	// A state of an earlier release has only this flag, and no Arrival.
+	// An earlier release saved only JoinedAsSeed, and no Arrival.
 	if saved.JoinedAsSeed {
 		s.Past.Arrival = admission.AsSeed
 	}

@@ -38,8 +38,8 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *message.Rumor, out 
 // handleNotMember merges a member's claim that this node is out. The node may still be a member after the merge, by an
 // operation that the sender has missed. It then replies with its merged entry.
 func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember, out *effect.Output) {
-	// Stop counting the sender as a peer that shares this node's tables. Do that last, because the rules below use that
-	// status to tell which side of a fork the sender is on.
+	// Disagree withdraws the trust that the sender shares this node's tables. It is deferred, because the rules below
+	// read that trust to tell which side of a fork the sender is on.
 	defer n.mesh.Disagree(from)
 	f := n.facts(now)
 	switch f.NotMember(from, m).Action {
@@ -62,8 +62,9 @@ func (n *Node) handleNotMember(now time.Time, from string, m *message.NotMember,
 		n.confirmLeave(now, from, l.ticket, out) // the rejection shows that the sender knows of the leave
 		return
 	}
-	// Reply only if the node's entry includes the claim. Otherwise the sender would reject the reply with the same
-	// claim, without end.
+
+	// A node that is still a member replies with its entry. Fenced reports whether that entry has yet to merge a
+	// tombstone of the claim. The sender would reject such a reply with the same claim, without end.
 	if own := n.replica.Own(); own.Present(n.replica.Policy()) && !placement.Fenced(m.Entry, own) {
 		n.mesh.Send(from, &message.Rumor{Ring: n.replica.Ring, Self: own}, out)
 	}
@@ -152,15 +153,15 @@ func (n *Node) applyRemoval(now time.Time, out *effect.Output) {
 	before := n.stay
 	n.reset(now, effect.ErrOut, append(partners, host), out)
 	if before.changing {
-		n.changedSides = now
+		n.changedSides = now // the rules for forks give the node time to link to its new side
 	}
 	n.staysOut = verdict.Action == admission.StayOut
 	n.evicted = op.Reason == placement.Evicted
 
 	// Start a meeting with host, unless one is in progress. It is Silent, because no caller waits for its result.
 	if host != "" && !slices.Contains(partners, host) {
-		// A Returning meeting fails if an operator has removed the node. A change of sides is exempt: an operator may
-		// have requested it, and the rules for forks have already checked for a removal.
+		// Returning makes the meeting fail if an operator has removed the node. A node that changes sides does not set
+		// it: an operator may have requested the change, and the rules for forks have already checked for a removal.
 		meetings = append(meetings, &meeting.Meeting{Ticket: n.tickets.Next(), Node: host, Silent: true, Returning: !before.changing})
 	}
 	if len(meetings) > 0 {

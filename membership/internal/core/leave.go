@@ -164,12 +164,12 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 		return
 	}
 	l.again = now.Add(n.cfg.Period / 2)
-	m := &message.Rumor{
+	announcement := &message.Rumor{
 		Ring: n.replica.Ring, Self: l.own, Recs: []*liveness.Rec{l.rec}, Pass: message.PassAll, Ack: uint64(l.ticket),
 	}
 
-	// A member is ahead if it is in a later epoch: it has deleted old tombstones that this node still has. It would
-	// discard that announcement, so it gets a report marked Out, which is valid in any epoch.
+	// The members in l.ahead are in a later epoch: they have deleted old tombstones that this node still has. They
+	// would discard the announcement, so they get a report marked Out, which is valid in any epoch.
 	report := &message.Rumor{Ring: n.replica.Ring, Self: l.own, Pass: message.PassAll, Ack: uint64(l.ticket), Out: true}
 
 	for _, p := range n.mesh.Peers() {
@@ -178,7 +178,7 @@ func (n *Node) tickLeave(now time.Time, out *effect.Output) {
 		case p.Up() && slices.Contains(l.ahead, p.ID):
 			n.mesh.Send(p.ID, report, out)
 		case p.Member():
-			n.mesh.Send(p.ID, m, out)
+			n.mesh.Send(p.ID, announcement, out)
 		}
 	}
 	if n.leaveAcked() || n.noneCanAck() || timer.Due(l.until, now) {

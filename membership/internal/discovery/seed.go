@@ -38,7 +38,7 @@ func (c *Config) parse() ([]seed, error) {
 	var seeds []seed
 	var fixed []string // the addresses that need no lookup, which form one seed
 	for _, text := range c.Seeds {
-		// The name of a service, whose SRV records list the addresses.
+		// A seed with one of three prefixes names a service, whose SRV records list the addresses.
 		name, isService := strings.CutPrefix(text, "srv:")
 		if !isService {
 			name, isService = strings.CutPrefix(text, "dns+srv:")
@@ -56,7 +56,7 @@ func (c *Config) parse() ([]seed, error) {
 			continue
 		}
 
-		// An IP address or a host name, with a port.
+		// Any other seed is an IP address or a host name, with a port.
 		host, port, ok := SplitAddr(text)
 		if !ok {
 			return nil, fmt.Errorf("seed %q: want a host and a port, such as %q", text, "db.example:7022")
@@ -74,6 +74,7 @@ func (c *Config) parse() ([]seed, error) {
 		}
 	}
 
+	// Each lookup returns a copy of fixed, because the Finder sorts and shuffles a result in place.
 	if len(fixed) > 0 {
 		seeds = append(seeds, seed{"", func(context.Context, *rand.Rand, func([]string)) ([]string, error) { return slices.Clone(fixed), nil }})
 	}
@@ -197,7 +198,7 @@ func (c *Config) resolveTargets(ctx context.Context, targets []string, partial f
 			left--
 		case <-slow.C:
 			if len(addrs) > 0 {
-				partial(slices.Clone(addrs))
+				partial(slices.Clone(addrs)) // the Finder reorders the slice, and passes it to another goroutine
 			}
 		}
 	}

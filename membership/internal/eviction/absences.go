@@ -188,7 +188,8 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 	// run for long enough to take their turns.
 	earlier := ahead(a.replica, func(id string) bool { return !a.flapping(now, id) })
 
-	// If all absent members stopped gracefully, there is no other side, and one of them may still hold the lease.
+	// The lease decides between the sides of a partition. If all absent members stopped gracefully, there is no other
+	// side. Asking for the lease could then only block the eviction, because a stopped member may still hold it.
 	needsLease := a.cfg.SplitBrain == LeaseStays && a.unreachable() > 0
 	if needsLease && earlier > 0 {
 		return nil
@@ -200,7 +201,7 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 	// activeTime omits the time for which this node was stalled, and could not learn of a return.
 	active := a.activeTime(now)
 	for _, x := range a.list {
-		exempt := x.spared && needsLease // a member is spared if this side did not get the lease
+		exempt := x.spared && needsLease // spared: the member was already overdue when this side was denied the lease
 		if !exempt && a.downLongEnough(active, x.since, earlier) {
 			ops = a.appendEviction(ops, x)
 		}

@@ -19,13 +19,13 @@ func (g *Gossip) HandleDigest(now time.Time, from string, d message.Digest, out 
 	}
 
 	// The placement table says who is a member, so its hash also shows whether the peer is in this ring. A peer that
-	// has not shown that is unidentified. It gets another Hello instead of anti-entropy.
+	// is not known to be in this ring is unidentified. It is greeted again, and takes no part in anti-entropy.
 	standalone := d.Placement == 0 // the peer's table is empty
 	switch {
 	case standalone:
 		p.Unidentified = true // it became standalone while it was linked
 	case p.Unidentified && d.Placement == g.replica.Table.Sum():
-		p.Unidentified = false // the message that marked it was stale
+		p.Unidentified = false // its table equals this node's, so the mark came from a stale message
 		g.mesh.ClearForeign(now, from, out)
 	}
 	if p.Unidentified {

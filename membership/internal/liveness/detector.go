@@ -176,11 +176,11 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 	// Run the timers that are due, each of which concerns one node.
 	for d.timers.next() <= d.now {
 		switch t := d.timers.take(); t.task {
-		case look:
+		case look: // it is time to probe a suspect out of turn
 			d.probeSuspect(t.node, out)
 		case expire: // a suspicion has timed out
 			d.expired(t.node, out)
-		case speak:
+		case speak: // it is time to gossip this member's evidence of a crash
 			d.reportCrash(t.node, out)
 		case redial:
 			// The link broke as in a crash, and is still missing. A refused dial would confirm the crash.
@@ -311,7 +311,8 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	s := d.suspicions[r.Node]
 	delete(d.suspicions, r.Node)
 	if r.Status != Suspect {
-		d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node }) // its status is decided
+		// The record decides the node's status, so a probe in progress has nothing left to find out.
+		d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node })
 	}
 
 	if p := d.peers.byNode[r.Node]; p != nil {

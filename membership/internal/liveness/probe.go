@@ -43,15 +43,16 @@ type probe struct {
 // one Period. A member with poor local health has longer timeouts, and so probes less often.
 func (d *Detector) nextTurn(out *Output) {
 	d.pingRandomDownPeer(out)
-	if slices.ContainsFunc(d.probes, func(p probe) bool { return p.round }) {
+	regularPending := slices.ContainsFunc(d.probes, func(p probe) bool { return p.round })
+	if regularPending {
 		return
 	}
 
 	// The number of the round selects this member's target. Members that agree on the round, and monitor the same nodes,
 	// all get different targets.
 	//
-	// The loop normally ends after that target. If the target is suspect, it may not be probing its own target, so
-	// probe that node too, and so on. Otherwise, when many nodes fail at once, most would be detected late.
+	// The loop normally ends after the first hop. A suspect target may be dead, and then probes nobody. So each further
+	// hop probes the target of the last suspect. Otherwise, when many nodes fail at once, most would be detected late.
 	roundNumber := d.count() / steps
 	for hops := 1; hops <= turnMax; hops++ {
 		p := d.peers.next(d.place, roundNumber, hops)
@@ -113,11 +114,11 @@ func (d *Detector) probe(node string, kind probeKind, out *Output) {
 func (d *Detector) try(p *probe, out *Output) {
 	quarter := d.scaled(d.cfg.Period / 4)
 
-	// Without a link, dial and ask the helpers, once: p.asked is negative until then. If the dial succeeds,
-	// [Detector.Up] calls try again, which then sends the first ping.
+	// Without a link, dial the node and ask the helpers, but only once. If the dial succeeds, [Detector.Up] calls try
+	// again, which then sends the first ping.
 	peer := d.peers.byNode[p.node]
 	if peer == nil || !peer.linked {
-		if p.asked < 0 {
+		if neverAsked := p.asked < 0; neverAsked {
 			out.Dials = append(out.Dials, p.node)
 			p.asked = d.sendPingReqs(p, out)
 		}
@@ -209,7 +210,7 @@ func (d *Detector) correct(r *Rec, out *Output) {
 func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 	var zones [helpersMax]string // of the helpers that were asked
 	var spare [helpersMax]string // helpers that add no zone, and are asked only if too few others exist
-	asked, spared := 0, 0
+	asked, spares := 0, 0
 	send := func(to string) {
 		out.Sends = append(out.Sends, Send{to, &PingReq{Seq: p.seq + 1, Target: p.node}})
 		asked++
@@ -228,14 +229,14 @@ func (d *Detector) sendPingReqs(p *probe, out *Output) int {
 		case r.Zone != "" && !slices.Contains(zones[:asked], r.Zone):
 			zones[asked] = r.Zone
 			send(helper.node)
-		case spared < helpersMax:
-			spare[spared] = helper.node
-			spared++
+		case spares < helpersMax:
+			spare[spares] = helper.node
+			spares++
 		}
 	}
 
 	// Fill the remaining places with helpers that add no zone.
-	for i := 0; i < spared && asked < helpersMax; i++ {
+	for i := 0; i < spares && asked < helpersMax; i++ {
 		send(spare[i])
 	}
 	return asked
@@ -287,8 +288,8 @@ func (d *Detector) probeOf(seq uint32) int {
 
 // handleAck completes a probe, with a direct ack or one that a helper has relayed.
 func (d *Detector) handleAck(from string, m *Ack, out *Output) {
-	// Any ack synchronizes the round clock, and shows that this member is not cut off. So the counts of time and of
-	// stalls without an ack start again; see isolation.go.
+	// Any ack synchronizes the round clock. It also shows that this member is not cut off, so reset the two measures of
+	// isolation: the time since the last ack, and the stalls since then. See isolation.go.
 	d.align(m.Round)
 	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)

@@ -23,21 +23,22 @@ const newcomerFor = linkDelayMax + 2
 // positive and that many successors are linked, the other neighbors are omitted too. Every member still receives one
 // copy along each of those circles.
 func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
-	// A full mesh floods on every link to a member, and so does a node that is linked to at most half of its neighbors.
-	// p.Member reports whether p is linked and has stated that it is in this ring. It is false for a nil p.
+	// A full mesh floods on every link to a member. So does a node that is linked to at most half of its neighbors,
+	// because those few links may not spread the flood. p.Member reports whether p is non-nil, is linked, and has
+	// stated that it is in this ring.
 	wanted, linked := m.countNeighbors()
 	if !m.around.sparse || 2*linked <= wanted {
 		return slices.DeleteFunc(slices.Clone(m.peers.list), func(p *Peer) bool { return !p.Member() })
 	}
 
-	// m.around.next lists the node's successors. next holds those that are linked, up to the requested number.
-	next := make([]string, 0, Circles)
+	// m.around.next lists the node's successors. Choose those that are linked, up to the requested number.
+	chosen := make([]string, 0, Circles)
 	for _, id := range m.around.next {
-		if p := m.peers.get(id); len(next) < successors && p.Member() {
-			next = append(next, id)
+		if p := m.peers.get(id); len(chosen) < successors && p.Member() {
+			chosen = append(chosen, id)
 		}
 	}
-	onlySuccessors := successors > 0 && len(next) == successors
+	onlySuccessors := successors > 0 && len(chosen) == successors
 
 	omit := func(p *Peer) bool {
 		switch {
@@ -46,7 +47,7 @@ func (m *Mesh) FloodLinks(now time.Time, successors int) []*Peer {
 		case m.isNewcomer(now, p):
 			return false
 		case onlySuccessors:
-			return !slices.Contains(next, p.ID)
+			return !slices.Contains(chosen, p.ID)
 		}
 
 		// A wanted peer is a neighbor. A kept peer that is not wanted is a former neighbor.

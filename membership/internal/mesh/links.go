@@ -77,8 +77,8 @@ func (m *Mesh) want(now time.Time, id string, out *effect.Output) {
 	m.peers.active.add(p)
 	p.since = now // linkChangeDue limits the delay of the link from this time
 
-	// A member without a record may have been forgotten and inserted again. So no longer assume that it has this node's
-	// tables.
+	// If the member has no liveness record, the ring may have forgotten it and inserted it again. Disagree withdraws
+	// any earlier trust that the member shares this node's tables.
 	if !m.replica.Seen(id) {
 		m.Disagree(id)
 	}
@@ -169,9 +169,9 @@ func (m *Mesh) openLinks(now time.Time, hurry bool, out *effect.Output) {
 		switch {
 		case at.After(now):
 			m.next = timer.Earlier(m.next, at)
-		case !p.wanted():
+		case !p.wanted(): // the link is released
 			m.drop(now, p, out)
-		case m.peers.opening < openingMax: // at the limit, the end of a dial makes m.next due again
+		case m.peers.opening < openingMax: // otherwise p waits until a dial ends, which makes m.next due again
 			m.keep(p, out)
 			if !p.Up() {
 				p.link = dialing

@@ -38,7 +38,7 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		case "pool":
 			pool = a.Value.String()
 		case "count", "stack":
-			// The record reports lost casts, or a crash.
+			// A count reports events such as lost casts, and a stack reports a crash.
 			essential = true
 		}
 		out.AddAttrs(a)
@@ -53,9 +53,9 @@ func (h kernelHandler) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 
-	// A queued record is lost if the program exits. So wait for the important warnings and errors: the essential ones,
-	// and those about the program's servers or the settings. Only queue the others, so that a slow log delays neither
-	// links nor gossip.
+	// A queued record is lost if the program exits. So wait for a warning or an error that is essential, or is about
+	// the program's servers or the settings. A warning that names no peer, server or pool counts as being about the
+	// settings. Do not wait for other records, so that a slow log delays neither links nor gossip.
 	ofProgram := server != "" && server != h.gossip
 	ofSettings := out.Level == slog.LevelWarn && peer == "" && server == "" && pool == ""
 	if out.Level >= slog.LevelWarn && (essential || ofProgram || ofSettings) {

@@ -129,7 +129,7 @@ func parseOp(data []byte, id string) (Op, error) {
 	op.Kind = op.Reason.kind()
 	op.At = r.uint64()
 	if op.By = r.string(MaxIDLen); op.By == id {
-		op.By = id // one copy in memory
+		op.By = id // share the memory of the two equal strings
 	}
 
 	// The reason determines which fields follow.
@@ -152,7 +152,7 @@ func parseOp(data []byte, id string) (Op, error) {
 		}
 	}
 
-	op.More = More(r.rest)
+	op.More = More(r.rest) // the remaining bytes are the optional fields
 	if r.bad || !op.More.valid(id) {
 		return Op{}, fmt.Errorf("operation of %d bytes: %w", len(data), ErrEncoding)
 	}

@@ -116,7 +116,7 @@ func (op Op) normal(id string) Op {
 		op.Settings = nil
 	}
 	if id == Config && op.Kind == Present && op.Settings == nil {
-		op.More = "" // it would be decoded as settings
+		op.More = "" // parseOp would decode the optional fields as the missing settings
 	}
 	return op
 }

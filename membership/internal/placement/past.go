@@ -95,11 +95,11 @@ func (e *Entry) Separable(author func(actor string) bool) bool {
 //
 // If the entry is [Entry.Separable], the part supersedes exactly what its operations did when they were written.
 // Otherwise it supersedes only the earlier operations of the selected authors.
-func (e *Entry) Only(author func(actor string) bool) *Entry {
+func (e *Entry) Only(selected func(actor string) bool) *Entry {
 	var kept []vectorclock.Dot
 	ops := make(map[vectorclock.Dot]Op)
 	for dot, op := range e.Ops() {
-		if author(dot.Actor) {
+		if selected(dot.Actor) {
 			kept, ops[dot] = append(kept, dot), op
 		}
 	}
@@ -116,7 +116,7 @@ func (e *Entry) Only(author func(actor string) bool) *Entry {
 
 	// Write the kept operations again, on top of the operations that they have superseded. Put assigns the author's
 	// next counter, which reproduces each dot. It cannot fail, because the dots come from a valid entry.
-	superseded := e.supersededBy(kept, author)
+	superseded := e.supersededBy(kept, selected)
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {
 		_, _ = part.Put(&superseded, dot.Actor, ops[dot])

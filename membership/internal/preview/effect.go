@@ -29,7 +29,7 @@ type Effect struct {
 func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store, members []membership.Member) (e Effect, err error) {
 	removed := func(m membership.Member) bool { return slices.Contains(x.Remove, m.ID) }
 
-	// A store whose nodes are all down cannot report, and is known only from their metadata (the announcers). Note each
+	// A store whose nodes are all down cannot report, and is known only because their metadata announces it. Note each
 	// such store from which x removes a node.
 	announcers := Announcers(members)
 	for _, name := range Unavailable(members, stores) {
@@ -41,9 +41,9 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 	}
 
 	// Check every store for the dangers of a removal. Also find the store with the most copies, which e.Replicas
-	// describes. shown is its ring, or the whole ring if there is no store.
+	// describes. Without a store, e.Replicas describes the whole ring.
 	down := notRunning(members)
-	shown, rule, most := ring, hashring.RuleZone, 0
+	shownRing, shownRule, mostCopies := ring, hashring.RuleZone, 0
 	for _, s := range stores {
 		if s.Copies == 0 { // the store was never created
 			continue
@@ -55,8 +55,8 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 		if err != nil {
 			return e, err
 		}
-		if s.copies() > most { // s.copies is the replication factor after any handoff in progress
-			shown, rule, most = before, s.rule(), s.copies()
+		if s.copies() > mostCopies { // s.copies is the replication factor after any handoff in progress
+			shownRing, shownRule, mostCopies = before, s.rule(), s.copies()
 		}
 		if err := e.addRemoval(x.within(before, ring), before, s, down); err != nil {
 			return e, err
@@ -64,9 +64,9 @@ func (x Changes) OnReplicas(ring *hashring.Snapshot, copies int, stores []Store,
 	}
 
 	// Describe the replicas. Copies returns the largest factor of the stores, or copies if no store has one.
-	delta, err := x.within(shown, ring).Delta(shown)
+	delta, err := x.within(shownRing, ring).Delta(shownRing)
 	if err == nil {
-		e.Replicas, err = replicasOf(delta, Copies(copies, stores), rule, down)
+		e.Replicas, err = replicasOf(delta, Copies(copies, stores), shownRule, down)
 	}
 	return e, err
 }
@@ -116,7 +116,7 @@ func (e *Effect) addRemoval(x Changes, before *hashring.Snapshot, s Store, down 
 		return err
 	}
 
-	// Add up the share of the keys whose majority x gives up.
+	// Add up the share of the keys that lack a running majority, and lose a replica that could have restored it.
 	share := 0.0
 	for r, replicas := range ranges {
 		if x.abandonsMajority(replicas, s.Copies, down) {

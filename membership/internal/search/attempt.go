@@ -116,9 +116,10 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		m.filter = nil
 	}
 
-	// A node that is out of its ring may refer the caller to another address, which then has no seed. Record nothing
-	// about such an address, and do not follow its own referral, so that referrals cannot form a loop.
-	if a.at.seed == nil {
+	// A node that is out of its ring may refer the caller to another address, which is dialed next. Such an address
+	// belongs to no seed. Record nothing about it, and follow no further referral, so that referrals cannot form a
+	// loop.
+	if referred := a.at.seed == nil; referred {
 		return
 	}
 	if referral, ok := errors.AsType[*effect.Referral](o.Err); ok {
@@ -130,8 +131,8 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	if a.number > a.at.ended {
 		a.at.ended = a.number
 
-		// A failed dial reveals no other node. A node that had concluded that it is the only one keeps that finding,
-		// and stays ready.
+		// If this node had concluded that its seeds lead only to itself, a dial that reaches no other node must not
+		// revoke that conclusion. The node would become unready.
 		keepsSelf := o.Node == "" && a.at.self && wasOnlyNode
 		a.at.self = o.Self || keepsSelf
 	}

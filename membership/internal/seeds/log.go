@@ -63,7 +63,7 @@ func (s *seeker) logResult(ctx context.Context, r seedResult) {
 	}
 
 	switch err := r.err; {
-	case errors.Is(err, ErrKnown): // a live member was not met again
+	case errors.Is(err, ErrKnown): // the seed is already a live member, so the meeting was skipped
 	case errors.Is(err, transport.ErrSelf):
 		s.log.Debug("seed leads to this node", "addr", r.Addr)
 	case errors.Is(err, effect.ErrStray):

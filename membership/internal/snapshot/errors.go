@@ -50,13 +50,14 @@ func full(err error) bool {
 
 // failed returns the Error for a failed operation op on path, with advice that suits the cause.
 func failed(op, path string, err error) *Error {
-	var p *fs.PathError
-	var l *os.LinkError
+	// An Error has its own path, so strip the wrappers that would repeat it.
+	var pathErr *fs.PathError
+	var linkErr *os.LinkError
 	switch {
-	case errors.As(err, &p):
-		err = p.Err // avoid repeating the path
-	case errors.As(err, &l):
-		err = l.Err
+	case errors.As(err, &pathErr):
+		err = pathErr.Err
+	case errors.As(err, &linkErr):
+		err = linkErr.Err
 	}
 
 	// Give the causes that a user can remedy their own advice.
@@ -69,7 +70,7 @@ func failed(op, path string, err error) *Error {
 		e.Help = "stop that process, or give this node a directory of its own"
 	case errors.Is(err, fs.ErrPermission):
 		if op == "replace" || op == "remove" {
-			path = filepath.Dir(path) // the file's own mode does not matter
+			path = filepath.Dir(path) // these operations need write access to the directory, not to the file
 		}
 		e.Err = denied.Explain(path, err)
 		e.Help = "grant this process's user read and write access, or give this node another directory"

@@ -61,8 +61,8 @@ func AppendFile(dst []byte, version uint32, seq uint64, state []byte) []byte {
 // otherwise.
 func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	// Check the header, whose offsets the table above gives. A file that is a prefix of the magic counts as truncated.
-	if n := common(file, magic); n < len(magic) && n < len(file) {
-		return 0, nil, &DamageError{int64(n), "not a node state file"}
+	if matched := common(file, magic); matched < len(magic) && matched < len(file) {
+		return 0, nil, &DamageError{int64(matched), "not a node state file"}
 	}
 	if len(file) < headerLen {
 		return 0, nil, &DamageError{int64(len(file)), "truncated header"}
@@ -80,7 +80,7 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	switch want := binary.BigEndian.Uint64(file[20:]); {
 	case uint64(len(state)) < want:
 		return seq, nil, &DamageError{int64(len(file)), fmt.Sprintf("truncated by %d bytes", want-uint64(len(state)))}
-	case uint64(len(state))-want >= trailingMax:
+	case uint64(len(state))-want >= trailingMax: // the file may be longer than the part that was read
 		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("at least %d trailing bytes", trailingMax)}
 	case uint64(len(state)) > want:
 		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("%d trailing bytes", uint64(len(state))-want)}

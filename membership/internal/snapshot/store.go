@@ -164,7 +164,7 @@ func (s *Store) load() (Found, error) {
 	for i, name := range stateNames() {
 		c := candidate{path: s.path(name)}
 		data, err := s.disk.ReadFile(c.path)
-		unread := err != nil && !errors.Is(err, fs.ErrNotExist)
+		unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
 		if err == nil {
 			c.seq, c.state, err = ParseFile(data)
 		}
@@ -172,7 +172,7 @@ func (s *Store) load() (Found, error) {
 		// A missing or damaged file is tolerated. One that cannot be read, or has an unknown version, is an error: it
 		// may be intact, and hold the newest state.
 		var version *VersionError
-		if unread || errors.As(err, &version) {
+		if unreadable || errors.As(err, &version) {
 			return Found{}, failed("read", c.path, err)
 		}
 		c.err = err

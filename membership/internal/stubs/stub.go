@@ -63,11 +63,12 @@ func (s *stub) handleGossip(ctx context.Context, from genserver.From, body []byt
 		// Echo the sender's ring and digest, so that it starts no anti-entropy.
 		reply = &message.Hello{Ring: m.Ring, Self: s.entry, Rec: s.rec, Digest: m.Digest, Roster: m.Roster, Features: m.Features}
 	case *message.Probe:
+		// An ack without a digest means that the stub's digest equals the ping's.
 		if ping, ok := m.Body.(*liveness.Ping); ok {
 			reply = &message.Probe{Body: &liveness.Ack{Seq: ping.Seq, Round: ping.Round}}
 		}
 	case *message.Welcome, *message.Got:
-		// These answer the stub's own requests. A reply may be dropped, because the request is repeated.
+		// These answer the stub's own requests. If the channel is full, drop the message: the request will be repeated.
 		select {
 		case s.replies <- m:
 		default:
