@@ -69,25 +69,29 @@ func (g *Gateway) toEachSchema(ctx context.Context, _ string, q Request) (Reply,
 	}
 }
 
-// sharedSchema returns the schema that all hosts of a kind have. again reports that the error may pass.
+// sharedSchema returns the schema that all hosts of a kind have. The result again reports that the error may be
+// temporary, so that the caller should try again.
 func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Request) (shared Schema, again bool, _ error) {
 	if err := g.checkOwners(p, q.Kind); err != nil {
 		return Schema{}, false, err
 	}
-	// An instance is a process that has registered in the store. An instance that is alive but unreachable may run
-	// another release, which no request can check. A dead instance is ignored, because it must not interrupt a long
-	// rewrite.
-	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
+
+	// A replica is a process that has registered in the store. checkReplicas looks at the kind's replicas that are not
+	// live members, and fails if the given function selects one. A replica that is alive but unreachable may run another
+	// release, which no request can check. A dead replica is ignored, because it must not interrupt a long rewrite.
+	unreachable := func(r membership.Replica) bool { return r.Unreachable }
+	if err := g.checkReplicas(q.Kind, unreachable); err != nil {
 		return Schema{}, false, err
 	}
-	// A new instance may run another release too. It has never been a member if the cluster has no recorded operation
-	// for it. Wait until it joins, proves unreachable, or expires.
+
+	// A new replica may run another release too. The caller waits until that replica joins, proves unreachable, or
+	// expires. A replica has never been a member if the cluster has recorded no operation for it.
 	neverMember := func(r membership.Replica) bool { return len(g.cluster.Why(r.ID).Operations) == 0 }
 	if g.checkReplicas(q.Kind, neverMember) != nil {
 		return Schema{}, true, fmt.Errorf("%w: a replica of the kind has not joined the ring", transport.ErrTimeout)
 	}
 
-	var source string                                      // the host that has reported shared
+	var previousHost string
 	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) { // sorted, so that an error names the same hosts each time
 		r, err := Client{g.cluster.Kernel(), id}.Do(ctx, SchemaEvent, q)
 		const atMostOnce = false // the request only reads, so it may be repeated
@@ -95,10 +99,10 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 			return Schema{}, again, err
 		}
 		// A host with the earlier schema could write a key in the old form after the rewrite has passed it.
-		if source != "" && r.Schema != shared {
-			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", source, id, ErrSchema)
+		if previousHost != "" && r.Schema != shared {
+			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", previousHost, id, ErrSchema)
 		}
-		shared, source = r.Schema, id
+		shared, previousHost = r.Schema, id
 	}
 	return shared, false, nil
 }

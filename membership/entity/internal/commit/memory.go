@@ -160,14 +160,14 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 		return ErrRevoked
 	}
 	if len(r.Messages) > 0 { // first, because only this step can fail
-		// An export undoes the sends that happen while it runs, or it could contain a message without the change of
-		// state that has sent it. The export's journal therefore records the IDs of the messages, and the key's state
-		// from before its first send. An export that reads the key after beginSend has to wait for the lock, and so
-		// finds the new state.
+		// An export must not contain a message without the change of state that has sent the message. So an export
+		// undoes the sends that happen while it runs. For that purpose, beginSend enters two things in the export's
+		// journal: the IDs of the messages, and the key's state from before its first send. If an export reads the key
+		// after beginSend, it waits for c.mu, and so finds the new state.
 		s := c.mode.Journals.beginSend(c.key, r.Messages, c.recordLocked)
 
-		// A delivery gets a higher limit on queued messages. It frees its own place only by committing, so a full outbox
-		// would otherwise deadlock.
+		// r.Delivery marks the run of a message or an alarm, which gets a higher limit on queued messages. A message
+		// leaves the outbox only after its run has committed, so a full outbox would otherwise deadlock.
 		err := c.mode.Send(r.Messages, r.Delivery)
 		c.mode.Journals.endSend(s, nil) // nil: in memory, the outcome of a send is never in doubt
 		if err != nil {

@@ -61,11 +61,11 @@ func (a leaseAdapter) Measure(ctx context.Context, kind string) (store.Backlog, 
 	return a.recount(ctx, kind, b)
 }
 
-// Change applies changes through a store that has no status columns. A row's status is then encoded in a mark, which is
-// the microseconds of its Due.
+// Change applies changes through a store that has no status columns. A row's status is then encoded as a mark: a special
+// value of the microseconds of the row's Due.
 //
-// Such a store can set a Due only as a delay from its present time, so Change drops the field store.Change.Due. That
-// exact time is never in the future, and the row becomes due at once instead.
+// Such a store can set a Due only as a delay from its present time. So Change ignores store.Change.Due, which asks for an
+// exact time, and the row becomes due at once. No row runs early as a result, because that time is never in the future.
 func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
 	plain := make([]store.QueueChange, len(changes))
 	for i, c := range changes {
@@ -74,19 +74,21 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 	messages, err := a.leases.Reschedule(ctx, plain)
 	rows := rowsOf(messages)
 
-	// Changes that only lease rows need no further work.
-	if !slices.ContainsFunc(changes, func(c store.Change) bool { return c.Status != store.StatusRunning }) {
+	// A change to StatusRunning leases its row, and needs neither of the steps below.
+	onlyLeases := !slices.ContainsFunc(changes, func(c store.Change) bool { return c.Status != store.StatusRunning })
+	if onlyLeases {
 		return rows, err
 	}
 
-	// Two steps remain for each changed row. The store has no column for errors, so the recorder keeps the errors of
-	// blocked messages and parked rows. And a row that should have no mark must not appear to have one.
+	// Two steps remain for each changed row. First, the store has no column for errors, so give the recorder the errors
+	// of blocked messages and parked rows. Second, a change without a mark may have produced a Due that looks like a
+	// mark by coincidence, so shift that Due.
 	byID := make(map[string]store.Change, len(changes))
 	for _, c := range changes {
 		byID[c.ID] = c
 	}
 	for _, row := range rows {
-		c, named := byID[row.ID] // named is false if the change has identified an alarm by its kind and key
+		c, foundByID := byID[row.ID] // a change may instead identify an alarm by its kind and key
 		if c.Status == store.StatusBlocked && !row.IsAlarm() {
 			a.recorder.noteBlocked(row.Message, c.Error)
 		}
@@ -94,7 +96,7 @@ func (a leaseAdapter) Change(ctx context.Context, changes []store.Change) ([]sto
 		switch {
 		case c.Status == store.StatusParked && c.Error != "":
 			a.recorder.note(row.Message, c.Error)
-		case named && c.Mark == 0 && looksMarked:
+		case foundByID && c.Mark == 0 && looksMarked:
 			a.shiftOffMark(ctx, c.QueueChange, row)
 		}
 	}

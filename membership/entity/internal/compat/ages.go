@@ -10,7 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// This file derives the ages of a backlog, on which operators alert, for a store that knows no statuses.
+// This file derives the ages of a backlog, on which operators alert, for a store that knows no statuses. A row's status
+// is then encoded in its Due, as a mark. The store ignores marks, so it counts as late even the rows that wait on
+// purpose: those that are parked, postponed by their handlers, or running their first attempt.
 
 const (
 	// These limit the rows that a measurement reads whole, to find the oldest row behind them.
@@ -30,20 +32,20 @@ func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string,
 		return b, err
 	}
 
-	var alarms, size int
+	var parkedAlarms, parkedBytes int
 	for _, r := range rows {
-		size += r.Size
+		parkedBytes += r.Size
 		if r.IsAlarm() {
-			alarms++
+			parkedAlarms++
 		}
 	}
 	b.Parked = len(rows)
-	b.Messages, b.LateAlarms = max(b.Messages-(b.Parked-alarms), 0), max(b.LateAlarms-alarms, 0)
+	b.Messages, b.LateAlarms = max(b.Messages-(b.Parked-parkedAlarms), 0), max(b.LateAlarms-parkedAlarms, 0)
 
-	// The store's ages include rows that wait on purpose. Correcting them costs a listing, so that is done only if it
-	// matters.
+	// The store's ages include rows that wait on purpose. To correct the ages, lowerAges must read the oldest rows with
+	// their bodies, including the parked rows. So skip the correction if the ages are harmless, or the read is too large.
 	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= queue.NotableAge
-	affordable := b.Parked <= maxListedRows && size <= maxListedBytes
+	affordable := b.Parked <= maxListedRows && parkedBytes <= maxListedBytes
 	if b.Messages+b.LateAlarms > 0 && mayMislead && affordable {
 		b = lowerAges(ctx, q, l, kind, b)
 	}
@@ -95,9 +97,12 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 	for limit := b.Parked + 8; ; {
 		listed, err := q.Pending(ctx, kind, limit)
 		oldest := rowsOf(listed)
-		waitOnPurpose := b.Parked > 0 || slices.ContainsFunc(oldest, mayBePunctual)
-		if err != nil || !waitOnPurpose {
-			return b // the store has measured these ages by its own clock
+
+		// If no row waits on purpose, the store's ages need no correction. They are also better than those computed
+		// below, because the store has measured them by its own clock.
+		someWaitOnPurpose := b.Parked > 0 || slices.ContainsFunc(oldest, mayBePunctual)
+		if err != nil || !someWaitOnPurpose {
+			return b
 		}
 
 		// A listing that is shorter than its limit has all rows. oldestListed returns an exact age if it can tell that
@@ -105,11 +110,11 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		complete := len(oldest) < limit
 		allMessagesListed := complete || b.Messages == 0
 		allAlarmsListed := complete || b.LateAlarms == 0
-		message, messageKnown := oldestListed(oldest, isMessage, allMessagesListed)
-		alarm, alarmKnown := oldestListed(oldest, isAlarm, allAlarmsListed)
-		b.OldestMessage = min(b.OldestMessage, message)
-		b.OldestAlarm = min(b.OldestAlarm, alarm)
-		if messageKnown && alarmKnown {
+		messageAge, messageAgeExact := oldestListed(oldest, isMessage, allMessagesListed)
+		alarmAge, alarmAgeExact := oldestListed(oldest, isAlarm, allAlarmsListed)
+		b.OldestMessage = min(b.OldestMessage, messageAge)
+		b.OldestAlarm = min(b.OldestAlarm, alarmAge)
+		if messageAgeExact && alarmAgeExact {
 			return b
 		}
 
@@ -121,12 +126,12 @@ func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, 
 		}
 
 		// There are too many rows to read past them, so estimate the ages from the rows that run next.
-		message, alarm, err = upcomingAges(ctx, l, kind)
-		if err == nil && !messageKnown {
-			b.OldestMessage = min(b.OldestMessage, message)
+		messageAge, alarmAge, err = upcomingAges(ctx, l, kind)
+		if err == nil && !messageAgeExact {
+			b.OldestMessage = min(b.OldestMessage, messageAge)
 		}
-		if err == nil && !alarmKnown {
-			b.OldestAlarm = min(b.OldestAlarm, alarm)
+		if err == nil && !alarmAgeExact {
+			b.OldestAlarm = min(b.OldestAlarm, alarmAge)
 		}
 		return b
 	}

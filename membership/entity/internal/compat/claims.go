@@ -69,7 +69,8 @@ func (c *claims) Find(ctx context.Context, d queue.Demand, _ bool) (queue.Progre
 
 	began, limit := time.Now(), min(d.Limit, maxClaim)
 	messages, err := c.config.Client.Claim(ctx, c.config.Kind, limit)
-	c.pace.Rest(began, len(messages) > 0) // the next read comes sooner if this one has found work
+	foundWork := len(messages) > 0
+	c.pace.Rest(began, foundWork) // plans the next read, which comes sooner after work was found
 	if err == nil {
 		c.spaceOut(time.Since(began)) // slow claims make an idle queue poll less often
 	}

@@ -38,8 +38,9 @@ func (c *StatusCopy) Add(ctx context.Context, page []store.Message) error {
 		return err
 	}
 
-	// A destination without the status columns can keep only the errors of parked rows. That applies to another
-	// module's store, for which InnerTable returns nil, and to a table in which Check finds something lacking.
+	// A destination without the status columns cannot take the changes. keepErrors then collects the errors of the parked
+	// rows, which Finish saves elsewhere. There are two such destinations: a store that this module does not implement,
+	// for which InnerTable returns nil, and a table whose schema Check finds incomplete.
 	destination := store.InnerTable(c.to)
 	if destination == nil {
 		c.keepErrors(rows)

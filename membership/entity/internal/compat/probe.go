@@ -14,10 +14,12 @@ import (
 // errOtherRow reports that the lease methods of a store do not undo what its Commit does to a row.
 var errOtherRow = errors.New("the row that Reschedule returns is not the one that Commit wrote")
 
-// ProbeLeases checks that a store's leases return a message as it was committed. The result marks reports whether they
-// apply store.QueueChange.Mark, which sets the microseconds of a row's Due. ProbeLeases repeats the check after an
-// error that may pass. If the store stays unavailable for its timeout, the error wraps ErrStore.
-func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bool, _ error) {
+// ProbeLeases checks that a store's lease methods return a message as it was committed. It also reports whether they
+// apply store.QueueChange.Mark, which sets the microseconds of a row's Due.
+//
+// ProbeLeases repeats the check after an error that may be temporary. If the store stays unavailable for the whole of
+// its timeout, the error wraps ErrStore.
+func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (appliesMarks bool, _ error) {
 	const (
 		minTries   = 4
 		firstPause = 100 * time.Millisecond
@@ -25,7 +27,7 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 	deadline := time.Now().Add(store.TimeoutOf(b))
 	unavailable := false
 	for try := 1; ; try++ {
-		marks, err := probeLeases(ctx, store.Limited(b), l)
+		markApplied, err := probeLeases(ctx, store.Limited(b), l)
 
 		// Try until the deadline only if some attempt has failed with ErrStore. Any other error may mean that the store
 		// rejects the check, and then more than minTries attempts would only delay the start.
@@ -33,15 +35,15 @@ func ProbeLeases(ctx context.Context, b store.Backend, l store.Leases) (marks bo
 		mayRecover := unavailable && time.Now().Before(deadline)
 		switch {
 		case err == nil, errors.Is(err, errOtherRow): // the check has a result, which another try would not change
-			return marks, err
-		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
+			return markApplied, err
+		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded): // the caller's time or the store's timeout is over
 			return false, store.NoEffect(err) // wraps ErrStore
 		case try >= minTries && !mayRecover:
 			return false, err
 		}
 		select {
 		case <-time.After(firstPause << min(try, minTries)):
-		case <-ctx.Done(): // the switch returns after the next attempt
+		case <-ctx.Done(): // skips the pause; the next iteration returns
 		}
 	}
 }

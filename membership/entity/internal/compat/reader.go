@@ -38,7 +38,7 @@ func (r Reader) Fetch(ctx context.Context, key string) (store.Record, error) {
 		return fetched, nil
 	}
 
-	loaded, err := r.States.Fetch(ctx, key)
+	loaded, err := r.States.Fetch(ctx, key) // calls the wrapper's Load
 	if err != nil {
 		return store.Record{}, err
 	}

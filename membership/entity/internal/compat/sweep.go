@@ -125,8 +125,8 @@ func (s *sweep) offer(d queue.Demand) (taken int, contended bool) {
 		for len(ids) > 0 {
 			row := s.headers[ids[0]]
 
-			// Backlogged is true for a key that cannot take another message, so do not offer it one. That limit does
-			// not apply to the key's alarm.
+			// A backlogged key cannot take another message, so it counts as full without an offer. The key's alarm is
+			// exempt from that limit.
 			verdict := queue.KeyFull
 			if row.IsAlarm() || !d.Backlogged[key] {
 				verdict = d.Offer(row)
@@ -174,7 +174,8 @@ func (s *sweep) read(ctx context.Context, share *queue.Share) error {
 	}
 	s.Observe(p.floor, time.Since(began)) // if a read without a floor is slow, the next such read comes later
 
-	// Keep the due rows of this host. Count the rows that are not kept, so that later pages omit the keys with many.
+	// Keep the due rows of this host. skip counts each other row for its key, and makes later pages omit a key whose
+	// count is high.
 	due, upcoming := queue.SplitAt(rows, now)
 	p.rows += len(due)
 	for _, row := range due {
@@ -261,13 +262,13 @@ func (s *sweep) keep(row store.Row) bool {
 	if len(s.headers) >= maxHeaders/2 {
 		limit = minKeyHeaders
 	}
-	first, cut := s.left[row.Key] // cut: an earlier row of the key was left in the store
+	firstLeftDue, leftEarlierRow := s.left[row.Key]
 	switch {
 	case row.IsAlarm(): // it goes before the key's messages
 		s.byKey[row.Key] = slices.Insert(ids, 0, row.ID)
-	case cut || len(ids) >= limit:
-		s.left[row.Key] = policy.Earliest(row.Due, first)
-		delete(s.pass.resumed, row.Key) // the pass need not look further back for this key
+	case leftEarlierRow || len(ids) >= limit:
+		s.left[row.Key] = policy.Earliest(row.Due, firstLeftDue) // Earliest ignores a zero second argument
+		delete(s.pass.resumed, row.Key)                          // the key needs no more rows from below the floor
 		return false
 	default:
 		s.byKey[row.Key] = append(ids, row.ID)

@@ -76,26 +76,26 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 	}
 
 	// A new occurrence at a time that has passed could have the ID of an earlier one, so it gets a salt. A time has
-	// passed if an alarm may have run for it, or if it is not after the time of the cause.
-	passed := max(next.Fired, cmp.Or(c.Since, now))
+	// passed if an alarm may have run for that time, or if the time is no later than the cause.
+	passedUntil := max(next.Fired, cmp.Or(c.Since, now))
 	for i, alarm := range after {
 		var salt uint64
 		switch {
 		case continues(i):
 			salt = o.Salt(i, alarm.At)
-		case alarm.At != 0 && alarm.At <= passed:
+		case alarm.At != 0 && alarm.At <= passedUntil:
 			salt = c.salt()
-			// The alarm may next move to a later time that has also passed, and that the key has used before it was
-			// deleted and forgotten. Raising Fired gives that occurrence a salt too.
-			next.Fired = passed
+			// A later commit may move the alarm to another time up to passedUntil. The key may have used that time
+			// before, and then been deleted and forgotten. Raise Fired, so that the moved alarm gets a salt too.
+			next.Fired = passedUntil
 		}
 		if salt != 0 {
 			next.Salts = append(next.Salts, Salt{Index: i, At: alarm.At, Value: salt})
 		}
 	}
 
-	// A canceled or moved alarm may have had attempts, which have used its ID. Its time then counts as fired. Assume so
-	// for an overdue alarm, unless it has only waited behind another alarm, whose run is the cause.
+	// An alarm that this commit cancels or moves may have had attempts, which have used its ID. Its time must then count
+	// as fired. Any overdue alarm may have had attempts, unless it has only waited behind the alarm that has just run.
 	for i, alarm := range before {
 		overdue := alarm.At <= now
 		postponed := alarm.NotBefore != 0            // by its own handler, which has therefore run

@@ -83,10 +83,11 @@ func (m *batchImport) reply(ctx context.Context, from genserver.From, b protocol
 func (m *batchImport) importAll(states []protocol.State) error {
 	var wg sync.WaitGroup
 
-	// The counter next is the index of the next state to take. The counter received counts the states that this attempt
-	// has finished, except the tombstones of deleted keys, which have no Data. The counter lost counts those among them
-	// that were discarded, because the store already had another state of the key.
-	var next, received, lost atomic.Int64
+	var (
+		next     atomic.Int64 // the index of the next state for a worker
+		received atomic.Int64 // the states that this attempt has finished, except tombstones
+		lost     atomic.Int64 // the received states that were discarded, because the store had another state
+	)
 	errs := make([]error, min(importers, len(states)))
 
 	// The workers take the states in turn. Each stops at its first error.
@@ -102,7 +103,7 @@ func (m *batchImport) importAll(states []protocol.State) error {
 					return
 				}
 				m.progress[i] = imported
-				if states[i].Data != "" {
+				if states[i].Data != "" { // without Data, it is the tombstone of a deleted key
 					received.Add(1)
 				}
 				if !kept {

@@ -129,15 +129,14 @@ func (s *Sender) runLane(to string, lane int) {
 		body = protocol.AppendBatch(slices.Grow(body[:0], shipment.Size), shipment.Batch)
 		began := time.Now()
 
-		// An outcome that remains in doubt needs no case of its own. The reply is then empty, so the states count as not
-		// taken. Deleting them instead could lose the only copies.
+		// The second result reports that the receiver may have taken the batch without replying. The reply is then empty,
+		// so this host keeps the states, as after a refusal. Deleting them instead could lose the only copies.
 		reply, _ := s.deliver[protocol.HandoffReply](to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
-		// Unseal deletes the states that the receiver took, and finds an owner for the others again. Refused reports
-		// that there were such others, and more that further states are queued.
-		refused, more := s.table.Unseal(&shipment, reply)
-		if refused {
+		// Unseal deletes the states that the receiver took. For each refused state, it looks up the owner again.
+		someRefused, moreQueued := s.table.Unseal(&shipment, reply)
+		if someRefused {
 			backoff.Wait(s.life, flow.PollMax, nil) // for the placements to converge
 		} else {
 			backoff.Reset()
@@ -146,11 +145,11 @@ func (s *Sender) runLane(to string, lane int) {
 		// The number of lanes follows the receiver. This lane may end after a refusal or a slow reply. Otherwise lanes
 		// are added while states are waiting.
 		switch {
-		case refused || slow:
+		case someRefused || slow:
 			if s.endLane(to, lane, receiverBusy) {
 				return
 			}
-		case more:
+		case moreQueued:
 			s.widen(to)
 		}
 	}
@@ -159,22 +158,22 @@ func (s *Sender) runLane(to string, lane int) {
 // deliver sends body, a batch of states or a parcel of messages, until its outcome is known. After a timeout the
 // receiver may have taken the body, so the only safe step is to repeat it to the same receiver.
 //
-// The reply is empty if no attempt was delivered, if the receiver is gone, or if this host closes. InDoubt then reports
-// whether the receiver may have taken the body.
+// The reply is empty if no attempt was delivered, if the receiver is gone, or if this host closes. The result inDoubt
+// then reports whether the receiver may have taken the body.
 func (s *Sender) deliver[Rep any](to, event string, body any) (_ Rep, inDoubt bool) {
 	var none Rep
 	var backoff flow.Backoff
 	timeout := 5 * time.Second
 	mayHaveArrived := false
 	for {
-		// A receiver is silent if it is down, but may return with its states. It may have taken an earlier attempt, so
-		// it is asked until it answers or is gone. The epoch's context ends an attempt when the placement changes.
+		// A receiver is silent if it is down, but may still return with its states. If an earlier attempt may have
+		// reached a silent receiver, keep asking until the receiver answers or is gone.
 		epoch, live, silent := s.table.Peer(to)
-		worthAsking := live || silent && mayHaveArrived
-		if !worthAsking {
+		mayYetAnswer := silent && mayHaveArrived
+		if !live && !mayYetAnswer {
 			return none, mayHaveArrived
 		}
-		ctx, cancel := context.WithTimeout(epoch.Context, timeout)
+		ctx, cancel := context.WithTimeout(epoch.Context, timeout) // also ends when the placement changes
 		reply, err := genserver.Call[Rep](ctx, s.peers.kernel, s.peers.server(to), event, body)
 		cancel()
 		if err == nil {

@@ -56,8 +56,8 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 		return protocol.NeedNothing
 	}
 
-	// A successor is another reachable host of the kind. While this host stands in, the other host may only be standing
-	// in too. The decision then needs the peers' answers below.
+	// A successor is another reachable host of the kind, which serves the calls instead. But if this host is standing in,
+	// the other host may be a draining host that stands in too. Only the peers' answers below can tell.
 	if !d.StandsIn() && hasSuccessor(p, nil) {
 		return protocol.NeedNothing
 	}
@@ -69,7 +69,7 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 
 	// The handlers on this node always count. Take the greatest need among the kinds that are draining here.
 	need := d.Exchange.drains().Need
-	if !awaitsPeers && need == protocol.NeedNothing {
+	if !awaitsPeers && need == protocol.NeedNothing { // no answer from a peer could change the result
 		return need
 	}
 
@@ -79,7 +79,8 @@ func (d *Drainer) need(ctx context.Context) protocol.Need {
 	for id, drains := range d.Exchange.peerDrains(ctx, p) {
 		draining[id] = slices.Contains(drains.Kinds, d.kind)
 		if awaitsPeers {
-			// Each need includes the lower ones. NeedCalls is the highest that this host knows, so it caps a peer's value.
+			// A greater need includes the lesser needs. A peer may send a value that this release does not know, so cap the
+			// value at NeedCalls, the greatest known need.
 			need = max(need, min(drains.Need, protocol.NeedCalls))
 		}
 	}
@@ -99,8 +100,9 @@ func hasSuccessor(p *route.Placement, draining map[string]bool) bool {
 	return false
 }
 
-// setStandIn announces or withdraws the host to meet a need. It does nothing if the host has resumed since the caller
-// read resumes. After a failure, the next call from followNeed tries again.
+// setStandIn announces or withdraws the host to meet a need. The argument resumes is the value of d.resumes at the start
+// of the drain, and setStandIn does nothing if the host has resumed since. After a failure, the next call from followNeed
+// tries again.
 func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 	d.announcing.Lock()
 	defer d.announcing.Unlock()
@@ -108,8 +110,8 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 		return
 	}
 
-	// Current also makes the table apply the latest placement. It must apply each withdrawal, because that starts the
-	// time limits of the running handlers.
+	// Current waits until the table has applied the latest placement. The table must not miss a withdrawal, because
+	// applying the withdrawal starts the time limits of the running handlers.
 	epoch, _ := d.Table.Current()
 
 	// After its drain the host may close at any time. In memory mode it must therefore not stand in beside other
@@ -125,7 +127,7 @@ func (d *Drainer) setStandIn(resumes int64, need protocol.Need) {
 		d.endStandInLocked()
 	case d.StandsIn(): // it continues, for another need
 		d.standIn.Store(uint32(need))
-	case !epoch.Ring.Has(d.cluster.ID()): // the placement must first show the earlier withdrawal
+	case !epoch.Ring.Has(d.cluster.ID()): // the table has applied the last withdrawal; until then, a later call tries again
 		d.beginStandInLocked(need)
 	}
 }

@@ -36,8 +36,8 @@ func onlyStores(r round) bool {
 }
 
 // survey asks the given peers for their status, and returns the statuses by node ID. It repeats the request to a host
-// until the host has the placement p and accept approves its status. If ctx is done first, missing lists the peers that
-// are still unconfirmed.
+// until the host has the placement p, and the function accept approves its status. If ctx is done first, the result
+// missing lists the peers that are still unconfirmed.
 func (s *Settler) survey(ctx context.Context, p *route.Placement, peers []string, req protocol.StatusRequest, accept func(protocol.Status) bool) (_ round, missing []string) {
 	var mu sync.Mutex
 	statuses := make(round)

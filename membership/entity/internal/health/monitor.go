@@ -170,8 +170,8 @@ func (m *Monitor) steady() bool {
 	return m.outage == nil && m.contradicted.IsZero() && m.arbiter.steady() && m.split.standing != outvoted
 }
 
-// awaitSuspicion waits for up to idleInterval, and reports whether an operation has failed. It returns
-// early if an audit is due.
+// awaitSuspicion waits for about idleInterval, and reports whether an operation on the store has failed. It returns
+// early after a failure, or if an audit is due. An audit checks the store's clock and ID.
 func (m *Monitor) awaitSuspicion() bool {
 	outcomes := m.store.Client.Outcomes
 	outcomes.TakeSuccesses() // forgets earlier successes, so that the check below sees only those of this wait
@@ -181,15 +181,15 @@ func (m *Monitor) awaitSuspicion() bool {
 	}
 	select {
 	case <-outcomes.Suspicions():
-		// An operation has failed. The store may then have reconnected to another database, so audit it soon. That is
-		// skipped if the previous failure was recent, because a recurring failure says nothing new.
+		// An operation has failed. The store may then have reconnected to another database, so audit it soon. Do not
+		// hasten the audit if the previous failure was recent, because a recurring failure says nothing new.
 		if time.Since(m.suspected) > auditInterval/2 {
 			m.hastenAudit()
 		}
 		m.suspected = time.Now()
 		return true
 	case <-m.store.Client.Fence.Doubts():
-		// The client suspects that it has reached another database. An audit checks the store's clock and ID.
+		// The client suspects that it has reached another database.
 		m.hastenAudit()
 		return false
 	case <-audit:
@@ -199,7 +199,7 @@ func (m *Monitor) awaitSuspicion() bool {
 	case <-time.After(jitter(idleInterval)):
 	}
 
-	// An idle host has no operations that could reveal an outage, so it makes one.
+	// If no operation has succeeded during the wait, the host is idle, and would not notice an outage. So probe the store.
 	if read, wrote := outcomes.TakeSuccesses(); read || wrote {
 		return false
 	}
@@ -251,10 +251,10 @@ func (m *Monitor) checkAvailability() {
 	m.update(cmp.Or(err, refusal), began)
 	m.publish() // now, because the arbiter below may wait long for other hosts
 
-	// An audit checks that the host still uses the right database. Run one that is due whenever writes can succeed,
-	// because they could be going to a copy of the store. A refusal counts as an outage, but lets some writes succeed.
-	noTotalOutage := m.outage == nil || refusal != nil
-	takesWrites := err == nil && noTotalOutage
+	// An audit checks that the host still uses the right database. While writes can succeed, a due audit must run,
+	// because the writes could be going to a copy of the store. A refusal sets m.outage, but lets some writes succeed.
+	totalOutage := m.outage != nil && refusal == nil
+	takesWrites := err == nil && !totalOutage
 	if takesWrites && !time.Now().Before(m.nextAudit) {
 		m.audit() // before the arbiter can announce the host again
 	}
@@ -279,9 +279,10 @@ func (m *Monitor) probeUnlessWritten() error {
 // keeps crashing. So the status changes only after the probes have contradicted it for probeInterval.
 func (m *Monitor) update(err error, began time.Time) {
 	wasFailing := m.outage != nil
+	probeFailed := err != nil
 
 	// The probe confirms the present status.
-	if wasFailing == (err != nil) {
+	if probeFailed == wasFailing {
 		m.outage = err
 		m.contradicted = time.Time{}
 		m.reportFailures() // logs failures outside an outage, at most once a minute

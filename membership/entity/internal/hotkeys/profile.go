@@ -55,6 +55,8 @@ func (p *Profile) Totals() Usage {
 func (p *Profile) Keys() map[string]Usage {
 	p.Sweep() // recentUsage, below, returns only the counts that have been swept
 	all := make(map[string]Usage)
+
+	// add must get a key's older usage first, because the later usage determines Waiting and Size.
 	add := func(key string, later Usage) {
 		if later == (Usage{}) {
 			return
@@ -64,8 +66,8 @@ func (p *Profile) Keys() map[string]Usage {
 		all[key] = u
 	}
 
-	// Usage is kept for two windows of time, old and young. First add the keys that are no longer active, of which the
-	// sketches keep the busiest. No call waits for those keys.
+	// Usage is kept for two windows of time, old and young. First add the retired keys, which are no longer active. The
+	// sketches keep only the busiest retired keys. No call waits for a retired key.
 	window := currentWindow()
 	p.mu.Lock()
 	p.retired.advance(window)

@@ -146,7 +146,7 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 		// have seen. Wait for it: a node that has just joined a cluster must not create a key as if it were still
 		// standalone.
 		return false, nil
-	case !t.ownsLocked(key) || !t.epoch.Routable(): // a node is not routable while it is below MinMembers, for example
+	case !t.ownsLocked(key) || !t.epoch.Routable(): // Routable is false if fewer than MinMembers are live, for example
 		return false, protocol.ErrRetry
 	case t.seized[key]: // an operator has reserved the key
 		return false, nil
@@ -166,6 +166,8 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 	if !t.availableLocked(key) {
 		return false, nil
 	}
+
+	// MaxKeys does not apply to a pinned key.
 	if limit := t.config.MaxKeys; limit > 0 && t.statesLocked() >= limit && !t.config.Pinned[key] {
 		return false, fmt.Errorf("%w: host %s has reached the limit of %d", protocol.ErrTooManyKeys, t.config.Self, limit)
 	}
@@ -240,17 +242,18 @@ func (t *Table) deactivateLocked(e *entry) {
 func (t *Table) placeLocked(e *entry) {
 	duplicates := t.absorbDuplicatesLocked(e) // other states of the key that have arrived, and still need a merge
 
-	// An entry without a state is removed, unless it must stay as a tombstone, which keeps the key's receipts.
+	// If an entry without a state has recent receipts, buryLocked makes it a tombstone, which keeps them. Otherwise
+	// buryLocked removes the entry, and reports false.
 	if e.state == "" && !t.buryLocked(e) {
 		return
 	}
 
 	// A node that has left its cluster, or was removed from it, abandons its states. A node that the others have
-	// evicted does not, because it may rejoin with the only copy. Its states stay dormant, because no key has an owner
-	// until then. addLossLocked reports the discarded states: the entry's own, and its duplicates.
+	// evicted keeps its states, because it may rejoin with the only copies. No key has an owner until it rejoins, so
+	// those states are not queued, and stay dormant.
 	abandoned := t.epoch.Out && !t.epoch.Evicted
 	switch owner := t.epoch.Owner(e.key); {
-	case e.tombstone() && (abandoned || t.life.Err() != nil):
+	case e.tombstone() && (abandoned || t.life.Err() != nil): // a tombstone has no state, so no loss is reported
 		t.removeLocked(e)
 	case abandoned:
 		t.removeLocked(e)

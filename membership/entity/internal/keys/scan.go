@@ -76,7 +76,7 @@ func (s *scanReader) fill() {
 		}
 	}
 
-	if len(b.States) == 0 {
+	if len(b.States) == 0 { // the iterator is exhausted, so the scan is complete
 		s.ended = true
 		s.buf = []byte{protocol.ScanEnd}
 		return

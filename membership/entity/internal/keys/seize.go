@@ -56,8 +56,10 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	if !s.reserved && t.seized[s.key] { // another seizure has the key
 		return false, t.changed, nil
 	}
+
 	// checkLocked reports whether the host owns the key, and no other host or merge can hold its state. It refuses a
-	// reserved key, so lift this seizure's own reservation during the check.
+	// reserved key, so lift this seizure's own reservation during the check. Then reserve the key even if it is not
+	// ready, so that no call can start the entity before the next try.
 	delete(t.seized, s.key)
 	ready, err := t.checkLocked(s.key)
 	s.reserved = true
@@ -74,10 +76,11 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 		return false, t.changed, nil
 	}
 
-	// Create a key that does not exist. On a standalone node its state is provisional: the node may have yet to rejoin
-	// its cluster, whose state of the key then wins the default merge.
+	// Create a key that does not exist. On a standalone node the new state is provisional, because the node may have
+	// yet to rejoin its cluster. If the cluster has the key too, the cluster's state wins the default merge.
 	if e == nil {
-		e = t.addLocked(s.key, "", t.now(), t.epoch.Alone)
+		provisional := t.epoch.Alone
+		e = t.addLocked(s.key, "", t.now(), provisional)
 	}
 
 	// The holder takes over the state and its metadata, and returns both through release. The entry keeps no copy.

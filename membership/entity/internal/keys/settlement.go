@@ -80,22 +80,23 @@ func (t *Table) awaitsKeysLocked() bool {
 	return !t.barrier.settled() && t.mode.statesInMemory() && t.epoch.Ring.Has(t.config.Self)
 }
 
-// Status returns the host's reply to a status request of the node from. That node is draining, or needs to know whether
-// other hosts still hold certain keys.
+// Status returns the host's reply to a status request from the node with the given ID. That node is draining, or needs
+// to know whether other hosts still hold certain keys.
 //
 // A host that has gained keys settles them by a survey: two rounds of status requests to the other hosts. The survey is
 // valid only if no host's Generation changes between the rounds.
-func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status {
+func (t *Table) Status(caller string, req protocol.StatusRequest) protocol.Status {
 	t.awaitMembership()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	// req.Drained is set if the caller is completing a drain. States may have passed through the caller between two
-	// rounds, so a new drain raises this host's generation. That invalidates the surveys in progress, both this host's
-	// own and those that ask it.
-	t.barrier.noteDrain(from, req.Drained)
+	// rounds, so a new drain raises this host's generation. The new generation invalidates this host's own survey, and
+	// every survey in progress that includes this host.
+	t.barrier.noteDrain(caller, req.Drained)
 
-	// Remember the drain for a while, for the senders that later ask whether the caller has drained or crashed.
+	// Remember the drain for a while. A sender that was cut off from the caller may later ask, in req.About, whether the
+	// caller has drained or crashed.
 	if req.Drained != "" {
 		t.drained.note(req, time.Now())
 		t.drained.prune(t.epoch.Placement, time.Now())
@@ -106,20 +107,20 @@ func (t *Table) Status(from string, req protocol.StatusRequest) protocol.Status 
 		Instance:   t.config.Instance.Name,
 		Generation: t.barrier.generation,
 		Lists:      req.List,                                // confirms a request for the owners of all held keys
-		Sending:    t.sendingLocked(from),                   // a draining caller must wait for what is in flight to it
+		Sending:    t.sendingLocked(caller),                 // a draining caller must wait for what is in flight to it
 		Drained:    time.Now().Before(t.drained[req.About]), // whether the instance that req.About names has drained
 	}
 	if t.failover.waiting() {
 		// A member has recently been declared down, and may still hold states. This host waits for it during the
-		// failover delay, but the caller may not know of it. So answer on its behalf, and tell the caller in Silent how
-		// much longer to wait.
+		// failover delay, but the caller may not know of that member. So reply as if this host held the member's states
+		// and were sending them. Silent tells the caller how much longer to wait.
 		s.Holds, s.Sending = true, true
 		s.Silent = t.failover.remaining()
 		return s
 	}
 
 	// Add whether this host holds keys that the caller owns or, for req.List, which hosts own the keys that it holds.
-	t.mode.report(&s, req, heldKeys{t, from})
+	t.mode.report(&s, req, heldKeys{t, caller})
 	return s
 }
 

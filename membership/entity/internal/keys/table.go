@@ -151,7 +151,7 @@ func (t *Table) Apply(p *route.Placement) {
 
 	t.epoch.Placement = p
 	t.followFailoverLocked(old)      // starts the failover delay of members that are newly down
-	if p.Minority && !old.Minority { // a node below MinMembers must stop its entities
+	if p.Minority && !old.Minority { // fewer than MinMembers are live, so the entities must stop
 		for _, e := range t.entries {
 			t.deactivateLocked(e)
 		}
@@ -174,8 +174,8 @@ func (t *Table) Apply(p *route.Placement) {
 	t.endEpoch()
 	t.epoch.Context, t.endEpoch = context.WithCancel(t.life)
 
-	// The barrier makes the keys that the host has gained wait until no other host can hold them. The record of drained
-	// hosts and the storage mode follow the placement too.
+	// The barrier makes the keys that the host has gained wait until no other host can hold them. t.drained lists the
+	// hosts that have recently drained. t.mode tracks the keys that move between hosts with and without a store.
 	t.barrier.follow(old, p)
 	t.drained.prune(p, time.Now())
 	t.mode.follow(old, p)

@@ -176,8 +176,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	began := time.Now()
 	var err error
 	if d.IsAlarm() {
-		// The entity may have replaced the alarm since its failures were counted. Counted is the time of the count, so
-		// that an alarm which is due after that time does not inherit the retries.
+		// Retries was counted when d was added, and Counted tells the entity that time. The entity may have replaced the
+		// alarm since. An alarm that is due after Counted is a new alarm, and does not inherit the retries.
 		inv := protocol.Invocation{Retries: d.Attempts - 1, Counted: d.Added.UnixMicro(), Ticket: d.ticket}
 		_, err = delivery.InvokeAlarm(ctx, x.Routes.Alarm(x.Kind), d.Key, inv)
 	} else {
@@ -185,7 +185,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 	}
 	took := time.Since(began)
 
-	// A ticket reserves a turn under the receiver's limits on deliveries. Return it if no entity has seen it.
+	// A receiver that limits its deliveries grants turns, and a ticket identifies a granted turn. If the attempt has not
+	// reached the receiver, give the unused turn back.
 	if d.ticket != 0 && transport.NotDelivered(err) {
 		go x.Routes.Router(d.Kind).ForfeitTurn(d.Key, d.ticket)
 	}
@@ -197,8 +198,8 @@ func (x *Dispatcher) attempt(ctx context.Context, d *Delivery) {
 		return
 	}
 
-	// A failed message usually stays for another attempt. An alarm leaves in any case, and the schedule decides whether
-	// it runs again.
+	// A failed message usually stays in the dispatcher for another attempt. A delivered message is removed. So is an
+	// alarm, whatever its outcome, because the schedule decides whether the alarm runs again.
 	if err != nil && !d.IsAlarm() {
 		x.messageFailed(d, took, err)
 	} else {

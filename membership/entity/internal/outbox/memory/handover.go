@@ -9,13 +9,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 )
 
-// Detach removes and returns the messages of one parcel, which is a batch for another host. Waited is the time for
+// Detach removes and returns the messages of one parcel, which is a batch for another host. The argument is the time for
 // which the drain has run.
 //
-// A message with an attempt in flight is taken only once waited reaches its handler's time limit. The attempt
+// A message with an attempt in flight is taken only once drainTime reaches its handler's time limit. The attempt
 // continues, so that the handler is not canceled. route.Message.Detach explains why the message still takes effect only
 // once.
-func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
+func (x *Dispatcher) Detach(drainTime time.Duration) (parcel []protocol.ParcelMessage) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var detached []*Delivery
@@ -25,8 +25,9 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 			break
 		}
 
-		// Alarms move with their keys instead. Outlasts reports an attempt in flight whose time limit exceeds waited.
-		if d.IsAlarm() || d.Dropped || d.Progress.Outlasts(waited) {
+		// Skip an alarm, which moves with its key instead. Skip a message that has ended, or whose attempt in flight is
+		// still entitled to more time.
+		if d.IsAlarm() || d.Dropped || d.Progress.Outlasts(drainTime) {
 			continue
 		}
 
@@ -39,7 +40,8 @@ func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessa
 		if policy.Classify(d.Err) == policy.Postponed {
 			m.Wait = max(time.Until(d.DueAgain), 0)
 		}
-		// Skip a message that does not fit, with room for the field Doubt that is set below. A message that fits no
+
+		// Skip a message that does not fit. m.Doubt is set only below, so count its maximum size. A message that fits no
 		// parcel must be delivered by this host.
 		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes {
 			continue

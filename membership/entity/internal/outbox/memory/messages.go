@@ -234,8 +234,8 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	// Dropped is set in the first two cases.
 	ended := d.Dropped || x.Life.Err() != nil
 
-	// The message is lost if this host gives it up. Progress.Lost reports that it may have taken effect, and must not be
-	// repeated.
+	// This host gives the message up in two cases. The message may block the outbox, as described above. Or it may have
+	// taken effect, so that a repetition is unsafe, which Progress.Lost reports.
 	blocksOutbox := errors.Is(err, protocol.ErrFull) && d.Backoff.AtLimit()
 	lost := blocksOutbox || d.Progress.Lost()
 
@@ -248,7 +248,7 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	}
 
 	// Copy the message for the log, because the next attempt may change it once the lock is released.
-	attempt := d.Message
+	failedMessage := d.Message
 	newlyParked := d.Parked && !wasParked
 	parkedRow := d.Message
 	parkedRow.Attempts = d.Backoff.Failures
@@ -261,7 +261,7 @@ func (x *Dispatcher) messageFailed(d *Delivery, took time.Duration, err error) {
 	case newlyParked:
 		x.LogParked(&parkedRow, "")
 	default:
-		x.LogFailure(&attempt, err)
+		x.LogFailure(&failedMessage, err)
 	}
 }
 

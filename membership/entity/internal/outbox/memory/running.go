@@ -38,8 +38,8 @@ func (s runningSet) apply(r store.Row) store.Row {
 	return r
 }
 
-// askRunning returns the deliveries whose handlers are running. It asks the hosts of the receivers that have a delivery
-// in flight. A host that does not reply in time counts as running none.
+// askRunning returns the deliveries whose handlers are running. It asks only about the keys that slowReceivers
+// returns. A host that does not reply in time counts as running no handler.
 func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
@@ -62,13 +62,13 @@ func (x *Dispatcher) askRunning(ctx context.Context) runningSet {
 		}
 	}
 
-	// Group the keys by their hosts, so that one request covers many keys. The name in the map's key is the reference of
-	// the host's server, whose suffix names the node.
+	// Group the keys by their hosts, so that one request covers many keys. An inKind names two different things here:
+	// entity.name is a key, and server.name is the genserver reference of the key's host.
 	byServer := make(map[inKind][][]byte)
-	for to := range x.slowReceivers() {
-		if host, ok := x.Routes.Router(to.kind).Placement().HostOf(to.name); ok {
-			server := inKind{to.kind, protocol.HostServer(to.kind) + host.Suffix}
-			byServer[server] = append(byServer[server], []byte(to.name))
+	for entity := range x.slowReceivers() {
+		if host, ok := x.Routes.Router(entity.kind).Placement().HostOf(entity.name); ok {
+			server := inKind{entity.kind, protocol.HostServer(entity.kind) + host.Suffix}
+			byServer[server] = append(byServer[server], []byte(entity.name))
 		}
 	}
 	for server, all := range byServer {

@@ -74,8 +74,9 @@ func (r *round) Find(ctx context.Context, d Demand, polled bool) (p Progress, er
 	}
 	mayRead := r.ready.Due() && d.Limit > 0
 
-	// promoteNext gives the scheduled rows the next turn after each read of ready rows. That read is usually the
-	// cursor's next page. During a long lap it is a survey, which offers the first rows of every key.
+	// Make at most one read. After each read of ready rows, promoteNext gives the scheduled rows the next turn. A read
+	// of ready rows is usually the cursor's next page. During a long lap it can instead be a survey, which offers the
+	// first rows of every key.
 	switch {
 	case r.scheduled.Due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
@@ -152,8 +153,9 @@ func (r *round) read(ctx context.Context, d Demand) error {
 
 	arcs := rest[:min(len(rest), store.MaxArcs)]
 
-	// The first page of a lap fixes its floor.
-	if r.lap.began.IsZero() {
+	// The first page of a lap fixes the floor for the whole lap, and records when the lap began.
+	firstPage := r.lap.began.IsZero()
+	if firstPage {
 		r.lap.from = r.ready.From()
 	}
 	began := time.Now()
@@ -162,7 +164,7 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		return err
 	}
 	r.ready.Observe(r.lap.from, time.Since(began)) // if a read without a floor is slow, the next such read comes later
-	if r.lap.began.IsZero() {
+	if firstPage {
 		r.lap.began = now
 	}
 
@@ -171,9 +173,8 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
-	// Offer the rows, and move the cursor. A row is stale if it still has a position although it is no longer due. The
-	// variable stale holds the changes that remove those positions.
-	offered, stale := r.offer(decode(rows), now, d)
+	// Offer the rows, and move the cursor.
+	offered, demotions := r.offer(decode(rows), now, d)
 	switch {
 	case offered < len(rows): // the host is full
 		r.noteFull()
@@ -189,10 +190,11 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.endLap()
 	}
 
-	// Make the stale rows scheduled again, and read the scheduled rows soon, to learn when they are due.
-	if len(stale) > 0 {
+	// Another writer may have left a position on a row that is no longer due. A demotion removes the position, which
+	// makes the row scheduled again. Read the scheduled rows soon, to learn when such rows are due.
+	if len(demotions) > 0 {
 		r.scheduled.Hurry()
-		_, err = r.table.Change(ctx, stale)
+		_, err = r.table.Change(ctx, demotions)
 	}
 	return err
 }
@@ -266,8 +268,8 @@ func (r *round) promote(ctx context.Context, d Demand) error {
 
 	due, upcoming := SplitAt(decode(rows), now)
 	full := len(due) == q.Limit // further rows may be due
-	crowded := full || r.burst
-	changes, anyOwn := r.offerOrPromote(due, now, crowded, d)
+	inBurst := full || r.burst
+	changes, anyOwn := r.offerOrPromote(due, now, inBurst, d)
 
 	// Plan the next read. It comes sooner if this one has found work, and at the latest when the host's next row is
 	// due.
@@ -308,9 +310,9 @@ func (r *round) updateBurst(full, outpaced bool) {
 // Offering a scheduled row directly saves a write. But while ready rows wait for room, a steady stream of
 // such rows would starve them, so the row is promoted and waits for the cursor.
 //
-// The row of another host is promoted once it is ownerTime late, or during a burst, which crowded reports.
+// The row of another host is promoted once it is ownerTime late, or during a burst.
 // All hosts read the same scheduled rows, so those of a stalled host would otherwise fill every page.
-func (r *round) offerOrPromote(due []store.Row, now time.Time, crowded bool, d Demand) (changes []store.Change, anyOwn bool) {
+func (r *round) offerOrPromote(due []store.Row, now time.Time, inBurst bool, d Demand) (changes []store.Change, anyOwn bool) {
 	for _, row := range due {
 		r.scheduled.lower(row.Due)
 		r.ready.lower(row.Due)
@@ -321,7 +323,7 @@ func (r *round) offerOrPromote(due []store.Row, now time.Time, crowded bool, d D
 		first := row.Status == store.StatusRunning || !r.contended && (row.IsAlarm() || !backlogged)
 		switch {
 		case own && first && d.Offer(row) == Taken:
-		case own || crowded || now.Sub(row.Due) >= ownerTime:
+		case own || inBurst || now.Sub(row.Due) >= ownerTime:
 			changes = append(changes, move(row, store.Position(row.Key, row.IsAlarm())))
 		}
 	}
