@@ -56,7 +56,7 @@ func (o *InStore) inspectsQueue() bool {
 }
 
 // measureUnhosted returns the backlogs of the kinds that have rows but no host, as far as this host is responsible for
-// them. They are its part of membership.Cluster.Unhosted.
+// them. The result is this host's contribution to membership.Cluster.Unhosted.
 func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.EntityStats) {
 	// Among the hosts that share a store, only one lists the kinds that have rows. That host adds them to o.unhosted,
 	// the set of candidates.
@@ -75,8 +75,8 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 	// Measure the candidates. Remove a candidate if another host is responsible for it, if it has a host, or if it has no
 	// rows. This host's own kind is removed too, because the host measures that queue anyway.
 	for _, kind := range o.unhosted.list() {
-		cause := o.checkHost(kind) // nil if the kind has a host
-		if !responsible || kind == o.Kind || cause == nil {
+		whyUnhosted := o.checkHost(kind) // nil if the kind has a host
+		if !responsible || kind == o.Kind || whyUnhosted == nil {
 			o.unhosted.remove(kind)
 			continue
 		}
@@ -88,7 +88,7 @@ func (o *InStore) measureUnhosted(ctx context.Context) (queues []membership.Enti
 			o.unhosted.remove(kind)
 		default:
 			queues = append(queues, q)
-			o.warnOfWait(q, cause)
+			o.warnOfWait(q, whyUnhosted)
 		}
 	}
 	return queues

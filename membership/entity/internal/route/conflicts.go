@@ -38,8 +38,8 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 	c.conflicts++
 	work := protocol.LostWork(conflict) // how long the handler ran before its commit failed
 
-	// The calls of a key wait in line while a separated instance holds the key; see awaitHold. A slow call has had its
-	// turn, so it leaves that line, and lets the other calls go first from now on.
+	// The calls of a key wait in line while a process outside the ring runs a message or an alarm of the key; see
+	// awaitHold. A slow call has had its turn, so it leaves that line, and lets the other calls go first from now on.
 	if work >= protocol.SlowUpdate {
 		c.slow = true
 		c.yieldPlace()
@@ -50,10 +50,10 @@ func (c *call) awaitConflict(ctx context.Context, conflict error) bool {
 		return true
 	}
 
-	// The pause must leave time for another run, with a margin of a quarter plus minReserve.
+	// The pause must leave time for another run. As a margin, allow a quarter more than the last run took, plus minReserve.
 	deadline, bounded := ctx.Deadline()
 	if !bounded {
-		deadline = c.cutoff // the call's own time limit, which expired has set after the first failure
+		deadline = c.cutoff // the default time limit, which c.expired has set after the first failure
 	}
 	spare := time.Until(deadline) - work - work/4 - minReserve
 	if spare <= 0 {

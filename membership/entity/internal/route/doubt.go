@@ -42,7 +42,7 @@ func mayHaveCrashed(d *protocol.Doubt, p *Placement) bool {
 }
 
 // askFate asks the members of p whether the host of an attempt in doubt has drained. An attempt is in doubt if it may
-// have taken effect. The receipt that would tell is in that host's memory.
+// have taken effect. If it has, that host has kept a receipt in memory, by which a repetition is recognized.
 //
 // Suppose that the host drains and restarts while the sender is cut off from it. The sender then sees only
 // a new instance, exactly as after a crash. But a drain has passed the receipt on, so the message is safe
@@ -59,7 +59,7 @@ func (r *Router) askFate(ctx context.Context, p *Placement, d *protocol.Doubt) f
 			switch {
 			case status.Drained:
 				drained.Store(true)
-				cancel() // one witness is enough
+				cancel() // one such reply is enough
 			case err != nil && !errors.Is(err, transport.ErrNoServer): // a node without a host of the kind has nothing to report
 				incomplete.Store(true)
 			}
@@ -71,9 +71,9 @@ func (r *Router) askFate(ctx context.Context, p *Placement, d *protocol.Doubt) f
 	switch {
 	case drained.Load():
 		return fateDrained
-	case !replaced: // it may still drain
+	case !replaced: // the host may only be cut off, and may yet drain
 		return fateUnknown
-	case incomplete.Load() || len(p.DownHosts()) > 0 || p.Stale(): // a witness may have been missed
+	case incomplete.Load() || len(p.DownHosts()) > 0 || p.Stale(): // a member that knows of the drain may not have replied
 		return fateUnknown
 	}
 	return fateCrashed

@@ -46,12 +46,13 @@ type heldCall struct {
 }
 
 // awaitHold pauses a call that has been refused with protocol.ErrHeld: a process that shares the store, but is outside
-// the node's ring, is running a message or an alarm of the key. It returns when the call should try again.
+// the node's ring, is running a message or an alarm of the key. awaitHold returns when the call should try again, or
+// when its time is over.
 func (c *call) awaitHold(ctx context.Context) {
 	held := &c.router.held
 
-	// The call takes a place in its key's queue, or keeps the one that it has. A slow call, which has lost a long run
-	// to a conflict, gets none.
+	// The call takes a place in its key's queue, or keeps the place that it has. A slow call, which has lost a long run
+	// to a conflict, takes no place.
 	if !c.slow {
 		c.place = held.refuse(c.key, c.place)
 	}
@@ -70,7 +71,8 @@ func (c *call) awaitHold(ctx context.Context) {
 		c.awaitOthers(ctx)
 		return
 	}
-	for !c.expired(ctx, 0) {
+	const noReserve = 0 // the call may wait until its deadline
+	for !c.expired(ctx, noReserve) {
 		wait := time.Until(held.lastRefusal(c.place).Add(headStart))
 		if wait <= 0 {
 			return

@@ -193,7 +193,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	b.mu.Unlock()
 
 	var timeout <-chan time.Time
-	if !EndsWithin(ctx, limit) {
+	if !EndsWithin(ctx, limit) { // otherwise ctx ends first, and no timer is needed
 		timer := time.NewTimer(limit)
 		defer timer.Stop()
 		timeout = timer.C
@@ -206,7 +206,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	case <-w.done:
 	}
 
-	// A SendFunc reports a conflict by setting neither field.
+	// A SendFunc reports a conflict by setting neither Err nor Version.
 	if w.Err == nil && w.Version == 0 {
 		return 0, Conflict(&w.Commit)
 	}
@@ -441,7 +441,7 @@ func (b *Batcher) take() []*Write {
 		w := e.Value.(*Write)
 		e = e.Next() // before w is removed
 
-		// A batch has no key twice, and a write that is marked alone joins no other. A skipped write keeps its place in
+		// A batch has no key twice, and a write that is marked alone shares no batch. A skipped write keeps its place in
 		// the queue for a later batch.
 		needsOwnBatch := w.alone && len(batch) > 0
 		if keys[w.ID] || needsOwnBatch {

@@ -96,7 +96,8 @@ const (
 // Fail decides whether each write of a batch that has failed with err is repeated or gets an error. The argument
 // noEffect reports that the batch was certainly rolled back.
 func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
-	// The batch has timed out on a lock. Block queues its writes again, so that the lock does not hold up other keys.
+	// If the batch has timed out on a lock, Block repeats its writes. The batcher sends the writes that may need the lock
+	// separately, so that they do not hold up other keys.
 	if lock := AsLock(err); lock != nil && noEffect {
 		Block(batch, lock)
 		return
@@ -110,7 +111,7 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 
 	const alone, together = true, false // whether a repetition gets a batch of its own
 	for _, w := range batch {
-		w.Version = 0
+		w.Version = 0 // a version would mark the write as committed
 		switch {
 		case !noEffect: // it may have committed, and a repetition would then look like a conflict
 			w.Err = err
@@ -119,8 +120,10 @@ func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
 		case unusable: // the write has already been repeated, so its caller learns of the fault
 			w.Err = NoEffect(err)
 		case db.classes.Transient(err):
-			collidesOften := w.Attempts >= 2 // alone, in a smaller transaction, it is less likely to collide again
-			w.Repeat(err, collidesOften)
+			// A concurrent transaction has rolled the batch back. After repeated failures the write goes alone, because a
+			// smaller transaction is less likely to collide.
+			goesAlone := w.Attempts >= 2
+			w.Repeat(err, goesAlone)
 		case len(batch) > 1: // one row must not fail the others
 			w.Repeat(err, alone)
 		default:

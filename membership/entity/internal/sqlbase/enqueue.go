@@ -74,7 +74,7 @@ func (e Enqueuer) EnqueueMany(ctx context.Context, messages []entity.Message) er
 
 // enqueue writes messages, and tells the hosts in this process about them.
 func (e Enqueuer) enqueue(ctx context.Context, messages []entity.Message) error {
-	// Through and RequireTx set the refusal if the application has passed an invalid transaction.
+	// e.refusal is set if the application has passed an invalid transaction to e.Through or e.RequireTx.
 	if e.refusal != nil || len(messages) == 0 {
 		return e.refusal
 	}

@@ -23,12 +23,12 @@ func ClaimDelay(attempts int) time.Duration {
 
 // Claim implements the method of [entity.TxStore] with the leases of s. It writes only if a row is due.
 func Claim(ctx context.Context, s entity.LeaseStore, kind string, limit int) ([]entity.Message, error) {
-	// Reschedule skips the rows that another transaction has locked. They stay at the head of the queue, so each round
-	// lists enough rows to get past the ones already tried.
+	// Reschedule skips the rows that another transaction has locked. Those rows stay at the head of the queue, so each
+	// round lists enough rows to get past those of the earlier rounds.
 	tried := make(map[string]bool)
 	for {
-		listed := min(limit, math.MaxInt/2) + len(tried) // the cap keeps the sum from overflowing
-		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: listed})
+		listLimit := min(limit, math.MaxInt/2) + len(tried) // the cap keeps the sum from overflowing
+		rows, _, err := s.Upcoming(ctx, entity.QueueQuery{Kinds: []string{kind}, Limit: listLimit})
 		if err != nil {
 			return nil, err
 		}

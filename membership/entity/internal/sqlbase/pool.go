@@ -95,16 +95,16 @@ func Use[T any](ctx context.Context, p *Pool, f func(context.Context, *sql.Conn)
 
 	// A connection is silent if it has not replied within SilenceLimit. That limit starts only now, because the time to
 	// open a connection says nothing about its health.
-	first, cancel := context.WithTimeout(ctx, p.SilenceLimit())
+	firstAttempt, cancel := context.WithTimeout(ctx, p.SilenceLimit())
 	defer cancel()
-	result, err = f(first, conn)
+	result, err = f(firstAttempt, conn)
 	switch {
 	case err == nil:
 		return result, nil
 	case ctx.Err() != nil:
 		p.callerLeft(ctx) // starts a sweep if the server may be silent
 		return result, err
-	case first.Err() == nil && !p.config.Unusable(err): // the fault is that of the statement
+	case firstAttempt.Err() == nil && !p.config.Unusable(err): // the connection works, and the statement has failed
 		return result, err
 	}
 
@@ -194,9 +194,8 @@ func (p *Pool) callerLeft(ctx context.Context) {
 	}
 }
 
-// connect returns an idle connection, or waits for one. It tries again after two errors: errSilent, for a connection
-// that does not answer within limit, and errIdle, with which the opener reports that a connection has become idle. Its
-// error matches [entity.ErrStore].
+// connect returns an idle connection, or waits for a new connection. If a connection is silent or fails a ping, connect
+// tries another, until ConnectTimeout has passed. Its error matches [entity.ErrStore].
 func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
 
@@ -211,7 +210,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 			failure := p.measure(ctx, conn, 2*limit)
 			if failure != nil {
 				pingRejected = failure != errSilent
-				err = errSilent // the connection is discarded, and another may work
+				err = errSilent // measure has discarded the connection, so try another, whatever the failure was
 			}
 		}
 
@@ -223,7 +222,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 			return nil, noConnection(p.WithLastFailure(fmt.Errorf("%s: %w", p.obstacle(), ctx.Err())))
 		case err == errSilent:
 			limit = p.afterSilence(limit)
-		case err == errIdle: // the next round can take the idle connection
+		case err == errIdle: // a connection has become idle during the wait, and the next iteration can take it
 		default:
 			p.doubted.Store(true) // the next write pings its connection first
 			return nil, noConnection(err)
@@ -348,8 +347,9 @@ func (p *Pool) obstacle() string {
 
 func noConnection(err error) error { return Unavailable(fmt.Errorf("connect: %w", err)) }
 
-// Sweep tests the idle connections, because the fault of one connection is usually that of all. It
-// returns once they are out of circulation; each comes back when it has passed. Cause may be nil.
+// Sweep tests the idle connections, because a fault of one connection usually affects them all. It returns once it has
+// taken them out of use, or after gatherLimit. Each connection returns to the pool when it has passed its test. The
+// argument is the error that has prompted the sweep, or nil.
 func (p *Pool) Sweep(cause error) {
 	p.doubted.Store(true) // the next write pings its connection first
 	if cause != nil {
@@ -364,8 +364,8 @@ func (p *Pool) Sweep(cause error) {
 	}
 	p.sweeps.Add(1) // tells the users of the pool that later connections may lead to another server
 
-	// No connection is released before all are taken. Otherwise it could be taken twice, and another would stay
-	// untested.
+	// Closing gathered lets the tests begin. If a test released its connection before all connections were taken, another
+	// test could take the same connection, and some other connection would stay untested.
 	gathered := make(chan struct{})
 	defer close(gathered)
 	n := p.idle()
@@ -424,7 +424,9 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 // Await returns the result of f, or an error as soon as ctx ends. Some drivers, such as lib/pq,
 // keep waiting for a silent server after that. If f succeeds too late, drop receives its result.
 func Await[T any](ctx context.Context, p *Pool, drop func(T), f func() (T, error)) (T, error) {
-	if p.config.Prompt { // a goroutine would triple the client's cost of a read
+	// A prompt driver returns by itself when ctx ends. It needs no goroutine, which would triple the client's cost of a
+	// read.
+	if p.config.Prompt {
 		value, err := f()
 		if err != nil && ctx.Err() != nil {
 			err = noReply(ctx)

@@ -88,7 +88,7 @@ func (r *Reader) Read(ctx context.Context, kind, key string) (entity.Record, err
 func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 	b, position := r.join(id)
 	if b == nil { // no batch is needed
-		defer r.landed()
+		defer r.landed() // join has counted this read as a statement in flight
 		return r.readAlone(ctx, id)
 	}
 
@@ -111,7 +111,7 @@ func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 			}
 			return r.readAlone(ctx, id)
 		case <-ctx.Done():
-			return r.readAlone(ctx, id) // describes the error
+			return r.readAlone(ctx, id) // fails because ctx has ended, and adds the details to the error
 		}
 	}
 }

@@ -172,7 +172,7 @@ func (p *permit) linger[T any](ctx context.Context, f func(context.Context) (T, 
 		}
 	case <-ctx.Done():
 		time.AfterFunc(lingerLimit-time.Since(began), cancel)
-		p.lingering = detached.Done() // makes release keep the slots until then
+		p.lingering = detached.Done() // makes p.release keep the slots until f returns or is canceled
 	}
 	var zero T
 	return zero, noReply(ctx)

@@ -86,7 +86,7 @@ func AlarmTime(t time.Time) time.Time {
 
 // Check returns the error of a commit that fails whatever the store holds.
 func Check(c *entity.Commit) error {
-	// The databases store versions as signed integers.
+	// The databases store versions as signed integers, so they could not store the version that follows c.Old.
 	if c.Old >= math.MaxInt64 {
 		return Conflict(c)
 	}
@@ -97,7 +97,8 @@ func Check(c *entity.Commit) error {
 		return err
 	}
 
-	// No row has an invalid ID, and none can be deleted twice. A missing message is a conflict.
+	// Consuming a message that does not exist is a conflict. No message has an invalid ID, and a repeated ID names a
+	// message that the commit has already deleted.
 	seen := make(map[string]bool)
 	for _, id := range c.Consume {
 		if !isMessageID(id) || seen[id] {

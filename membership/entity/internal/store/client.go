@@ -73,7 +73,7 @@ func (c *Client) read[T any](ctx context.Context, key string, fetch func(Backend
 		return r, nil
 	}
 
-	// Only a failure within the client's own limit counts against the store. A cancellation does not.
+	// A failure counts against the store, unless the caller has canceled the read or has cut its time short.
 	switch {
 	case ctx.Err() == context.Canceled:
 	case ctx.Err() != nil && timeout < c.timeout: // the caller's deadline may be too short for any store
@@ -103,14 +103,14 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	w.Alarm = c.Clock.storedAlarm(w.Alarm) // earlier if the store's clock is behind, so that the alarm is not late
 
 	// The fence may check, concurrently with the write, that the client still uses the right database.
-	checked := c.Fence.beginWrite()
+	checkDone := c.Fence.beginWrite()
 	c.Outcomes.sent() // starts the timer that detects a silent store
 	version, err = c.backend.Commit(ctx, w)
 	switch {
 	case err == nil:
 		c.commits.Add(1)
 		c.Outcomes.writeSucceeded(&w)
-		if err := c.Fence.endWrite(checked); err != nil { // the right store may lack the write
+		if err := c.Fence.endWrite(checkDone); err != nil { // the write may have gone to the wrong database
 			return 0, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
 		}
 		return version, nil

@@ -64,15 +64,15 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 		return err
 	}
 
-	// Set the alarm. Its record needs a state, so it gets an arbitrary byte. The result is the version that the alarm's
-	// deletion expects.
+	// Set the alarm. Its record needs a state, which is an arbitrary byte. Keep the new version in alarm.Old, for the
+	// commit that deletes the alarm.
 	alarm := Commit{Key: key, Old: r.Version, State: []byte{1}, SetAlarm: true, Alarm: clockOrigin}
 	alarm.Old, err = b.Commit(ctx, alarm)
 	if err != nil {
 		return err
 	}
 
-	// The alarm is deleted even if the read has failed.
+	// Read the alarm's age. Then delete the alarm by setting its time to 0, even if the read has failed.
 	readErr := c.read(ctx, q)
 	alarm.Alarm = 0
 	_, err = b.Commit(ctx, alarm)

@@ -79,25 +79,25 @@ func (p nativePath) Complete(ctx context.Context, headers []store.Row) ([]store.
 }
 
 // Measure returns the backlog of a kind. The store counts only the oldest rows, up to store.MaxCount. If it has reached
-// that limit, Measure also examines other parts of the queue. Each count and age is then a lower bound, so the greatest
-// one applies.
+// that limit, Measure also examines other parts of the queue. Each part yields only lower bounds, so Measure
+// returns the greatest value of each count and age.
 func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, error) {
 	b, err := p.QueueTable.Measure(ctx, kind)
 	if err != nil {
 		return b, err
 	}
 
-	// The limit applies to messages and to alarms separately. Parked rows use up the limit too, and Parked does not tell
-	// of which sort they are. If the sum stays below the limit, the store has examined all rows of both sorts.
+	// The limit applies to messages and to alarms separately, and includes the parked rows. b.Parked does not tell
+	// messages from alarms, so add it to the greater count. If that sum is below the limit, the store has examined all rows.
 	if max(b.Messages, b.LateAlarms)+b.Parked < store.MaxCount {
 		return b, nil
 	}
 
 	// Rows that are parked, or not notably late, may have used up the limit and so hidden late rows. In that case, also
 	// measure the rows that run next.
-	messagesPunctual := b.Messages == store.MaxCount && b.OldestMessage < NotableAge
-	alarmsPunctual := b.LateAlarms == store.MaxCount && b.OldestAlarm < NotableAge
-	if b.Parked > 0 || messagesPunctual || alarmsPunctual {
+	mayHideLateMessages := b.Messages == store.MaxCount && b.OldestMessage < NotableAge
+	mayHideLateAlarms := b.LateAlarms == store.MaxCount && b.OldestAlarm < NotableAge
+	if b.Parked > 0 || mayHideLateMessages || mayHideLateAlarms {
 		next, err := MeasureNext(ctx, p, kind)
 		if err != nil {
 			return b, err
@@ -109,7 +109,7 @@ func (p nativePath) Measure(ctx context.Context, kind string) (store.Backlog, er
 		b.OldestAlarm = max(b.OldestAlarm, next.OldestAlarm)
 	}
 
-	// The parked rows need not be among the oldest, so count them separately.
+	// The parked rows need not be among the oldest, so count them separately, unless their count is at the limit already.
 	if b.Parked == store.MaxCount {
 		return b, nil
 	}

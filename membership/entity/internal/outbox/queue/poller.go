@@ -146,11 +146,13 @@ func (p *Poller) poll(leases store.Leases) {
 
 	// The floor is the earliest Due that a poll asks for. It lets the store skip the index entries of rows that were
 	// consumed long ago.
-	began, from := time.Now(), p.floor.From()
+	began, floor := time.Now(), p.floor.From()
 
 	ctx, cancel := context.WithTimeout(p.life, longestTimeout(watches)) // the statement serves all watched kinds
 	defer cancel()
-	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: from, Within: policy.Lookahead, Limit: 1})
+	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: floor, Within: policy.Lookahead, Limit: 1})
+
+	// After a failed or slow poll, each kind reads its own queue for a while. The result of a slow poll is still valid.
 	if err != nil || time.Since(began) > pollPatience {
 		p.exclude(watches)
 	}
@@ -162,7 +164,7 @@ func (p *Poller) poll(leases store.Leases) {
 	// Tell the floor how long the read took, because slow reads without a floor must be rare. Then raise the floor to
 	// Overlap before now, which leaves a margin for rows whose transactions have yet to commit. The loop below lowers
 	// it again to each row that was found, so that the next poll still sees the row.
-	p.floor.Observe(from, ended.Sub(began))
+	p.floor.Observe(floor, ended.Sub(began))
 	p.floor.Earliest = now.Add(-Overlap)
 
 	// Each kind reads again when its first row is due. A kind without a row waits for the next poll, but at most for
@@ -174,7 +176,7 @@ func (p *Poller) poll(leases store.Leases) {
 			p.update(w, ended.Add(min(row.Due.Sub(now), pollPatience)))
 		}
 	}
-	for _, w := range watches {
+	for _, w := range watches { // only the kinds without a row remain
 		p.update(w, ended.Add(pollPatience))
 	}
 

@@ -47,21 +47,21 @@ func (q *Queue) retryConditionally(ctx context.Context, id string) (found bool, 
 	for {
 		rows, err := q.config.Finder.Find(ctx, []string{id})
 		if err != nil || len(rows) == 0 {
-			return found, store.ReadError(err) // a row that an earlier pass has read still counts as found
+			return found, store.ReadError(err) // a row that an earlier iteration has read still counts as found
 		}
 		found = true
 
 		row := store.Decode(rows[0])
 
-		// Held serves here only to get the store's time. mayBeRunning needs that time, because an operator's clock may
-		// differ from the store's by more than the age of a new message.
+		// Call q.Held only for its second result, the store's time. mayBeRunning needs that time, because this process's
+		// clock may differ from the store's clock by more than the age of a new message.
 		_, now, err := q.Held(ctx, store.HeldQuery{Keys: []string{row.Key}})
 		if err != nil {
 			return false, store.ReadError(err)
 		}
 
 		switch {
-		case mayBeRunning(&row, now):
+		case mayBeRunning(&row, now): // making the row due would let another host start it a second time
 			return true, nil
 		case row.Attempts == 0 && row.Created.After(now):
 			// The Created of an alarm or a delayed message is its scheduled time. That time has not come, so no host has

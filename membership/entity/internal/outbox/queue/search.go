@@ -90,7 +90,8 @@ func (q *Queue) Start(life context.Context, p *Poller, wake func(), report func(
 	go q.MaintainErrors(life, report)
 }
 
-// Next offers the next due rows of the host, if it is time to look for them. Life is that of the host.
+// Next offers the next due rows of the host, if it is time to look for them. The context is the lifetime of the
+// host.
 func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	s, began := &q.search, time.Now()
 	if began.Before(s.retryAt) {
@@ -99,17 +100,17 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 
 	// Before the first read, find out whether the store's table has the columns that reads by position need.
 	if q.checked.Load() == nil {
-		_ = q.checkSchema(life) // the read reports a store that fails
+		_ = q.checkSchema(life) // if the store fails, the read below reports that
 	}
 
 	// If the store's clock has been set back, alarms may be due far too late. restoreAlarms then corrects one page of
 	// them.
-	restored, err := q.restoreAlarms(life, d.Share)
+	correctingAlarms, err := q.restoreAlarms(life, d.Share)
 	if err != nil {
 		q.Restart(policy.PollInterval)
 		return Progress{Next: s.retryAt}, err
 	}
-	if restored {
+	if correctingAlarms {
 		q.Suspend() // discards the finder, whose times come from the clock before it was set back
 	}
 
@@ -119,15 +120,15 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 	}
 	q.chooseFinder(d)
 	if s.offerReturned(d) {
-		d.Limit = 0 // the finder keeps its place, as at a full host
+		d.Limit = 0 // the returned rows need the host's room, so the finder must act as if the host were full
 	}
 
 	// While the queue is idle, the shared poller watches it. The finder runs again only after a hint, or once a row is
 	// due.
-	polled := false // the poller has found a due row, or has not reported in time
+	mustRead := false // the poller has found a due row, or has not reported in time
 	if s.watch != nil {
 		next := s.poller.nextRead(s.watch)
-		polled = !next.After(began)
+		mustRead = !next.After(began)
 		next = policy.Earliest(next, s.upcoming)
 		hinted := d.Hints != (Hints{})
 		if !hinted && next.After(began) {
@@ -138,7 +139,7 @@ func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
 
 	ctx, cancel := context.WithTimeout(life, q.config.Timeout)
 	defer cancel()
-	p, err := s.finder.Find(ctx, d, polled)
+	p, err := s.finder.Find(ctx, d, mustRead)
 	if err != nil {
 		q.Restart(policy.PollInterval)
 		return Progress{Next: s.retryAt}, err

@@ -21,22 +21,23 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 	// s.delayed is the paged read of a correction in progress. If there is none, begin one if the store's clock has
 	// been set back since the last call.
 	if s.delayed == nil {
-		step := q.config.Client.TakeSetback()
-		if step == (store.Setback{}) {
+		setback := q.config.Client.TakeSetback()
+		if setback == (store.Setback{}) {
 			return false, nil
 		}
 		q.config.Log.Warn("the clock of the entity store was set back; pending messages and retries can be late by that time",
-			"step", step.Size.Round(time.Second))
+			"step", setback.Size.Round(time.Second))
 		if !q.HasLeases() { // such a store has no methods to list and reschedule the rows
 			return false, nil
 		}
 
-		// Read the rows around step.From, the last time that this host has read from the fast clock. The query's From is
-		// an absolute time, and Within counts from the corrected present. Overlap adds a small margin.
+		// Read the rows that are due within MaxEarlyDelay of setback.From, the last time that this host has read from the
+		// fast clock. The query's From is an absolute time, but Within counts from the corrected present, so it includes
+		// the size of the setback. Overlap adds a small margin.
 		s.delayed = &Pager{Query: store.QueueQuery{
 			Kinds:  []string{q.config.Kind},
-			From:   step.From.Add(-policy.MaxEarlyDelay), // the hosts may have been behind
-			Within: step.Size + policy.MaxEarlyDelay + Overlap,
+			From:   setback.From.Add(-policy.MaxEarlyDelay), // the hosts may have been behind
+			Within: setback.Size + policy.MaxEarlyDelay + Overlap,
 		}}
 	}
 
@@ -58,6 +59,7 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 		}
 	}
 
+	// The correction ends here, unless the page was full. The next call then reads the following page.
 	s.delayed = nil
 	if full {
 		s.delayed = &pages

@@ -63,9 +63,10 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 		s.from = r.ready.From()
 	}
 
-	// Leave out the keys that cannot take another message, and split the remaining arcs for one statement.
-	s.rest = divideArcs(remainingArcs(s.rest, 0, fullPositions(d.Backlogged)), store.MaxArcs)
-	if len(s.rest) == 0 {
+	// Leave out the keys that cannot take another message. Then cut the arcs into as many parts as one statement takes.
+	const firstPosition = 0
+	s.rest = divideArcs(remainingArcs(s.rest, firstPosition, fullPositions(d.Backlogged)), store.MaxArcs)
+	if len(s.rest) == 0 { // the survey is complete, so the cursor reads again
 		s.pause()
 		return nil
 	}
@@ -90,7 +91,7 @@ func (r *round) readSurvey(ctx context.Context, d Demand) error {
 		return nil
 	}
 
-	// An arc that has filled its part of the page may hold further keys, so its remainder is read again.
+	// An arc that has returned surveyDepth rows may hold further keys, so the next read continues behind its last row.
 	s.rest = append(unreadArcs(arcs, rows, surveyDepth), s.rest[len(arcs):]...)
 	if len(s.rest) == 0 {
 		s.pause()

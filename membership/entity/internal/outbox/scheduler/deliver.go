@@ -92,7 +92,7 @@ type turnSource interface {
 	ForfeitTurn(key string, ticket uint64)
 }
 
-// deliver makes one attempt to run a task, which has had the given failures.
+// deliver makes one attempt to run a task. The argument failures counts the task's earlier attempts that have failed.
 //
 // If the host is at MaxDeliveries or MaxRate, the entity refuses the call. deliver then waits at the gate
 // for a turn, and calls again with its ticket. The task can be released during that wait, and the call can
@@ -117,7 +117,8 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 	needsTurn := s.config.Limits.MaxRate > 0
 	for {
 		if needsTurn && s.advance(t, awaitingTurn) {
-			inv.Ticket = turns.AwaitTurn(ctx, t.Key, false) // false: not urgent
+			const urgent = false
+			inv.Ticket = turns.AwaitTurn(ctx, t.Key, urgent)
 		}
 
 		// advance reports false if the task has been released.
@@ -126,9 +127,9 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			return
 		}
 
-		// If the entity is running a call, the task may wait for long. Unless the task has waited for a turn, let another
-		// key have its slot meanwhile. A slot is one of the MaxDeliveries places, and Enforced reports that this limit
-		// applies to the running handlers.
+		// If the program has set MaxDeliveries, which Enforced reports, each key with a delivery occupies one of that many
+		// slots. An entity that is busy with a call may keep the task waiting for long, so let another key have the slot
+		// meanwhile. A task that has waited for a turn keeps its slot.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
 		}
@@ -231,7 +232,7 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	released := t.lane == nil
 	m := t.Message
 	failures := t.failures
-	m.Attempts = failures + 1
+	m.Attempts = failures + 1 // includes this attempt, for the report
 	if !released {
 		err = s.conflicts.note(t, err, time.Now()) // repeated conflicts become an error that is logged and backs off
 	}
@@ -240,8 +241,8 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 		return
 	}
 
-	// If the host has closed, that may be the cause of the error, which must not count against the row. Run releases the
-	// task instead.
+	// If the host has closed, the closing may have caused the error, which must then not count against the row. Leave the
+	// task to Scheduler.Run, which releases it.
 	if err != nil && s.config.Life.Err() != nil {
 		return
 	}
@@ -251,7 +252,7 @@ func (s *Scheduler) finish(t *task, took, early time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := t.lane
-	if l == nil {
+	if l == nil { // the task was released during the report
 		return
 	}
 	l.window.Observe(took) // adapts the number of the key's calls that may be in flight

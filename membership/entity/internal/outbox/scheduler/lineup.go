@@ -64,14 +64,17 @@ func (s *Scheduler) takeLineupLocked(b *batch) bool {
 		return false
 	}
 
-	// The first row of a group must wait until no other suspect runs. The others then start with it.
+	// The first row of a group must wait until no other suspect runs. Once it has started, the rest of the group may run
+	// beside it.
 	for _, id := range l.group {
 		row := all.waiting[id]
-		maxRunning := 1 // suspects, including this one
+		maxRunning := 1 // the limit on running suspects, including this row
 		switch {
 		case l.started:
 			maxRunning = math.MaxInt
-		case len(l.group) == 1: // it runs alone, so restore its count: another crash proves it guilty
+		case len(l.group) == 1:
+			// The row runs alone, so another crash would prove that it is the culprit. Restore the count that
+			// formLineupLocked has lowered, so that such a crash parks the row.
 			row.Crashes++
 		}
 		verdict := s.startSuspectLocked(b, row, maxRunning)

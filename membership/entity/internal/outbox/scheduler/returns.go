@@ -143,18 +143,18 @@ func (s *Scheduler) nextReturns() (batch map[string]*ending, changes []store.Cha
 }
 
 // returned records the result of a statement that has returned a batch of rows to the queue, and tells the hosts that
-// take the rows next. Applied has the IDs of the changed rows. Turns has the rows that the queue must offer first.
+// take the rows next. The set applied has the IDs of the rows that the store has changed.
 //
 // A lease that is never returned expires, and counts as a crash. So a change stays queued after an error,
 // for up to returnTimeout. A change that the store has skipped is sent once more, because a locked row
 // looks the same as one that is gone. If a newer change of the row was queued during the statement, that
 // one stays.
-func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, turns []store.Row, err error) {
+func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, offerFirst []store.Row, err error) {
 	p := s.router.Placement()
 	defer s.config.Schedule.Wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.surplus = append(turns, s.surplus...) // they become the Returned of the next queue.Demand
+	s.surplus = append(offerFirst, s.surplus...) // the queue offers these rows before any other
 
 	// A change that stays in s.returns is sent again.
 	for id, e := range batch {
@@ -165,7 +165,8 @@ func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, 
 		case !applied[id] && e.leased() && !e.skipped && s.config.Queue.HasLeases():
 			e.skipped = true // the row may only have been locked
 			continue
-		case !applied[id], e.verdict.Status == store.StatusParked: // no host takes the row next
+		case !applied[id]: // give the change up
+		case e.verdict.Status == store.StatusParked: // no host takes a parked row
 		default:
 			s.promptReadLocked(p, e)
 		}

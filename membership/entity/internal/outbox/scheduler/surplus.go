@@ -10,19 +10,19 @@ import (
 
 // This file returns a reserve that has turned out too large, as when long jobs follow short ones.
 
-// releaseSurplusLocked returns to the queue the rows that the host has leased in advance, and cannot start soon. Heads
-// has the first task of each lane, which holds the tasks of one key.
+// releaseSurplusLocked returns to the queue the rows that the host has leased in advance, and cannot start soon. A lane
+// holds the tasks of one key, and the map heads has the first task of each lane.
 //
 // Suppose that handlers have taken a millisecond, so the host has leased rows for hundreds of keys, and that these rows
 // take minutes each. The waiting rows would appear as running to an operator, and a crash would count against them all.
 // So once a row has waited for leasedWait, the host returns the rows that it took last. The queue offers them again
 // before any other row, so they keep their order.
 func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
-	line, longest := waitingLine(heads, now)
+	line, longestWait := waitingLine(heads, now)
 
 	// Give up the keys beyond the host's room. The first key in line stays, because a key that is often busy with calls
 	// gets a slot only by waiting for it.
-	beyondRoom := -s.room().FreeKeys(s.load)
+	beyondRoom := -s.room().FreeKeys(s.load) // FreeKeys is negative if the host holds too many keys
 	count := min(beyondRoom, len(line)-1)
 
 	// Separated instances share the store but cannot reach each other. Among them, each leased row blocks the calls to
@@ -32,13 +32,13 @@ func (s *Scheduler) releaseSurplusLocked(heads map[*lane]*task, now time.Time) {
 	}
 
 	// The estimate of the room varies, and a return costs two writes. So act only after a row has waited for long.
-	if count <= 0 || longest < s.leasedWait() {
+	if count <= 0 || longestWait < s.leasedWait() {
 		return
 	}
 
 	// Return all unstarted rows of the keys that came last. Serial numbers give the order in which the host took the
-	// tasks. A row that keeps its turn is offered again before any other. That applies to a key's first task and its
-	// alarm. The key's further messages wait until the queue reads them as usual.
+	// tasks. A key's first task and its alarm keep their turns, so the queue offers them again before any other row. The
+	// key's further messages wait until the queue reads them as usual.
 	slices.SortFunc(line, func(a, b *task) int { return cmp.Compare(a.serial, b.serial) })
 	surplus := make(map[*lane]bool, count)
 	for _, t := range line[len(line)-count:] {

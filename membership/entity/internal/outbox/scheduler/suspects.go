@@ -93,8 +93,8 @@ func (s *suspects) forget() {
 	s.order = nil
 }
 
-// considerSuspectLocked postpones or parks a suspect, which is a due row that has been in a crash. If the row only
-// looks like one because the reply to its lease was lost, it is put back in the queue instead.
+// considerSuspectLocked postpones or parks a suspect, which is a due row that has been in a crash. A row can also look
+// like a suspect because the reply to its lease was lost. Such a row is put back in the queue instead.
 //
 // An expired lease is the only evidence of a crash, but leases also expire during an outage of the store.
 // Their holders are alive then, and renew them when the store recovers. So for outageGrace after one of its
@@ -114,13 +114,17 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 
 	c := s.postponeChange(header)
 	switch {
-	case expired && header.Crashes+1 >= store.MaxCrashes: // the row counts as the culprit, whose handler causes the crashes
+	case expired && header.Crashes+1 >= store.MaxCrashes:
+		// With this crash, the row has been in so many that it counts as the culprit, whose handler causes them.
 		c.Status, c.Crashes = store.StatusParked, store.MaxCrashes
 		c.SetError, c.Error = true, policy.CrashedText
-	case expired: // it may only have run at the same time as the culprit, so its attempt is refunded
+	case expired:
+		// The row may only have run at the same time as the culprit. So count the crash, but not the attempt.
 		c.Crashes++
 		c.Attempts--
-	case s.config.Turnstile.acquitting(): // the culprit is known, so the earlier crashes were not this row's
+	case s.config.Turnstile.acquitting():
+		// The culprit has been parked, which explains this row's crashes. With a count of 1, the row no longer has to
+		// take turns with other suspects.
 		c.Crashes = 1
 	}
 
@@ -164,10 +168,10 @@ func (s *Scheduler) takeSuspects() {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
 
-	// A suspect of one crash resumes like any row. A suspect of more is paced, which means that only a few run at once.
-	// The paced suspects wait while a lineup runs, which is a binary search for the row that causes the crashes. They
-	// also wait once one of them has found no room, so that they start in order.
-	pacedWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
+	// A suspect of one crash resumes like any row. A suspect of several crashes is paced: only a few such rows run at
+	// once. The paced suspects must wait during a lineup, which is a binary search for the row that causes the crashes.
+	// Once a paced suspect has found no room, the later ones must wait too, so that they start in order.
+	pacedMustWait := s.takeLineupLocked(&b) || s.formLineupLocked(&b)
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) { // it has started, or its key has moved
 			delete(all.waiting, row.ID)
@@ -178,12 +182,12 @@ func (s *Scheduler) takeSuspects() {
 			if s.resumeLocked(&b, row) == queue.HostFull {
 				return
 			}
-		case !pacedWait:
+		case !pacedMustWait:
 			limit := policy.SuspectsAtOnce(row.Crashes, time.Since(all.since))
-			pacedWait = s.startSuspectLocked(&b, row, limit) == queue.HostFull
+			pacedMustWait = s.startSuspectLocked(&b, row, limit) == queue.HostFull
 		}
 	}
-	if len(all.waiting) == 0 { // order still lists the rows that have started, which later calls need not examine
+	if len(all.waiting) == 0 { // spares later calls the rows in all.order, which no longer wait
 		all.order = nil
 	}
 }

@@ -89,15 +89,15 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 
 	// A lease is renewed after half of its term.
 	for _, t := range s.tasks {
-		due := t.lease.expires.Sub(now) <= term/2
+		needsLease := t.lease.expires.Sub(now) <= term/2
 
-		// A message from a notice has no lease. It gets one shortly before its row is due, if it has started or is the
-		// next of its key. For the messages that wait behind it, see trimLocked.
+		// A message from a notice has no lease yet. If the message has started or is the next of its key, lease it shortly
+		// before its row is due. trimLocked releases the key's other messages instead, if they wait too long.
 		if t.lease.expires.IsZero() {
 			startedOrNext := t.started() || heads[t.lane] == t
-			due = startedOrNext && now.Sub(t.added) >= unleasedTime
+			needsLease = startedOrNext && now.Sub(t.added) >= unleasedTime
 		}
-		if due {
+		if needsLease {
 			renewals = append(renewals, renewal{t, t.lease})
 		}
 	}
@@ -193,9 +193,9 @@ func (s *Scheduler) renew(renewals []renewal) {
 	}
 }
 
-// renewed records the result of a statement that has renewed a batch of leases. Rows has the renewed rows. A row that
-// is missing from it is locked, or has been consumed, dropped or taken by another host. Its task ends unless the
-// handler has started.
+// renewed records the result of a statement that has renewed a batch of leases, given the rows that the statement has
+// changed. A row that is missing from that result is locked, or has been consumed, dropped or taken by another host. The
+// task of a missing row ends, unless its handler has started.
 //
 // A message from a notice gets its first lease here. If its task was released during the statement, there
 // was no lease to return at that time, so the row is returned now. A row is also missing if considerLocked
@@ -207,7 +207,7 @@ func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost := make(map[*task]bool)
+	notRenewed := make(map[*task]bool)
 	for _, n := range batch {
 		t := n.task
 		switch next, ok := leases[t.ID]; {
@@ -217,13 +217,14 @@ func (s *Scheduler) renewed(batch []renewal, rows []store.Row, expires time.Time
 				s.returnLocked(&ending{task: t})
 			}
 		case t.lease == n.lease: // otherwise considerLocked has leased the row again
-			// A task that has started continues. Its row may only be locked, so set the expiry such that inspect
-			// tries again after a quarter of the term.
+			// The row is missing. The task is released below, unless it has started. A started task needs another
+			// renewal, because its row may only be locked. inspect renews a lease with half of the term left, so this
+			// expiry makes it try again after a quarter of the term.
 			t.lease.expires = time.Now().Add(s.term() * 3 / 4)
-			lost[t] = true
+			notRenewed[t] = true
 		}
 	}
-	if len(lost) > 0 {
-		s.releaseWaitingLocked(func(t *task) bool { return lost[t] })
+	if len(notRenewed) > 0 {
+		s.releaseWaitingLocked(func(t *task) bool { return notRenewed[t] })
 	}
 }
