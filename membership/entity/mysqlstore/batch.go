@@ -10,7 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// A ref identifies a row. Its home is the ID of the key that the row belongs to, which selects the row's shard.
+// This file writes a batch in one transaction. It names each row by a [ref], which has the row's ID and its home. The
+// home is the ID of the key that the row belongs to, and selects the row's shard.
 
 // noUpsert is the suffix of a plain INSERT, which fails if a row exists.
 const noUpsert = ""
@@ -38,8 +39,9 @@ func (p presence) busy(r ref) bool { return p.has(r) && !p[r] }
 
 // apply locks the rows of the batch, drops the writes that conflict or are blocked, and writes the others.
 func (b *batch) apply() error {
-	// Lock the states first, for two reasons. On Vitess, their shard then decides a two-phase commit. And a snapshot
-	// that is taken after their locks has the latest alarms and documents.
+	// Lock the states before any other row, for two reasons. On Vitess, the first shard that a transaction uses decides
+	// its two-phase commit, and that should be the shard of the states. Also, another commit changes a key's alarm and
+	// document while it holds the state's lock, so a snapshot that is taken after this lock has their latest rows.
 	if err := b.lockStates(); err != nil {
 		return err
 	}
@@ -47,7 +49,8 @@ func (b *batch) apply() error {
 		return err
 	}
 
-	// Read the time of the shard's server. All writes are on that shard, so any of their IDs selects it.
+	// Read the server's time, in Unix microseconds, if a write stores it. The ID selects the server to ask. All writes
+	// are on one shard, so the ID of any write will do.
 	var now int64
 	if slices.ContainsFunc(b.writes, needsTime) {
 		var err error
@@ -74,10 +77,11 @@ func needsTime(w *sqlbase.Write) bool {
 	return createsOrDeletes || len(w.Send) > 0
 }
 
-// lockStates locks the states that the writes expect. It removes from the batch the writes that conflict, and postpones
-// those whose row another transaction has locked.
+// lockStates locks the existing states of the writes, and removes two groups of writes from the batch. A write has a
+// conflict if the stored version is not w.Old, which is 0 for a key that should have no row. A write is postponed to a
+// later batch if another transaction has locked its row.
 func (b *batch) lockStates() error {
-	// Lock the rows that should exist. The map has their versions, by ID.
+	// Lock the rows that should exist. findMap returns one column of the rows that it finds, by ID.
 	var expected []ref
 	for _, w := range b.writes {
 		if w.Old > 0 {
@@ -89,16 +93,16 @@ func (b *batch) lockStates() error {
 		return err
 	}
 
-	// A replica may lack a row, which must not look like a conflict. findMap detects a replica only if it finds a row, so
-	// an empty result needs a check of its own.
+	// A replica may not have received a row yet, which must not look like a conflict. findMap fails on a replica, but
+	// its check is a column of the result. So an empty result needs a separate check.
 	if len(locked) == 0 {
 		if err := b.checkPrimary(); err != nil {
 			return err
 		}
 	}
 
-	// SKIP LOCKED omits a locked row as it does a missing one. A read without a lock tells them apart. It also covers the
-	// rows that should not exist yet.
+	// SKIP LOCKED omits both a missing row and a row that another transaction has locked. To tell them apart, read the
+	// remaining rows without a lock. This read also checks the keys that should have no row yet.
 	var others []ref
 	for _, w := range b.writes {
 		if locked[string(w.ID[:])] == 0 {
@@ -110,8 +114,8 @@ func (b *batch) lockStates() error {
 		return err
 	}
 
-	// A row is in at most one of the two maps, and a missing row has version 0. A write that is dropped without an error
-	// counts as a conflict.
+	// A row is in at most one of the two maps, and a missing row has version 0. For a conflict it is enough to drop the
+	// write: the batcher reports a conflict for each write that gets neither a version nor an error.
 	var kept []*sqlbase.Write
 	for _, w := range b.writes {
 		lockedVersion := locked[string(w.ID[:])]
@@ -146,6 +150,7 @@ func (b *batch) lockDependents() (err error) {
 		return nil
 	}
 
+	// Record which of these rows exist, and which are busy. The later steps of apply use that too.
 	if b.queued, err = b.lockExisting(queueTable, queued, skipLocked); err != nil {
 		return err
 	}
@@ -157,11 +162,12 @@ func (b *batch) lockDependents() (err error) {
 	var kept []*sqlbase.Write
 	missing := func(r ref) bool { return !b.queued.has(r) }
 	for _, w := range b.writes {
-		switch messages, own := consumed(w), stateRef(w.ID[:]); {
+		// A document has the same ID as its key's state.
+		switch messages, documentRow := consumed(w), stateRef(w.ID[:]); {
 		case slices.ContainsFunc(messages, missing): // a conflict
-		case slices.ContainsFunc(messages, b.queued.busy), b.queued.busy(alarmRef(own.id)):
+		case slices.ContainsFunc(messages, b.queued.busy), b.queued.busy(alarmRef(string(w.ID[:]))):
 			w.Postpone(b.rowLock(queueTable))
-		case b.documents.busy(own):
+		case b.documents.busy(documentRow):
 			w.Postpone(b.rowLock(docsTable))
 		default:
 			kept = append(kept, w)
@@ -197,15 +203,18 @@ func (c conn) lockExisting(t table, refs []ref, mode lockMode) (presence, error)
 	return p, err
 }
 
-// writeStates writes the states, and sets the version of each write. Now is the server's time in Unix microseconds.
+// writeStates writes the states, and sets the version of each write. The argument now is the server's time in Unix
+// microseconds.
+//
+// A write comes from Commit, or from Swap, which serves the kinds without handlers. A Swap leaves the metadata as it
+// is, starts a new row at version 1, and records no time of deletion.
 func (b *batch) writeStates(now int64) error {
 	var created, swapped, committed [][]any
 	for _, w := range b.writes {
 		w.Version = w.Old + 1
 
-		// A purge removes the row of a deleted key, with its version. If a new row started at 1 again, an outdated
-		// version could match it, so it starts at the current time instead. A write by Swap, which serves the kinds
-		// without handlers, still starts at 1, and leaves the metadata as it is.
+		// A purge removes the row of a deleted key, and its version with it. If a new row started at 1 again, a writer
+		// with a version from before the purge could match the new row. So Commit starts a row at the current time.
 		if w.Old == 0 && !w.Swap {
 			w.Version = uint64(max(1, now))
 		}
@@ -229,6 +238,8 @@ func (b *batch) writeStates(now int64) error {
 	if err := b.createStates(created); err != nil {
 		return err
 	}
+
+	// The remaining rows exist and are locked. An upsert updates many of them with one statement.
 	if err := b.insert(statesTable, swapped, replacing("version", "deleted", "state")); err != nil {
 		return err
 	}
@@ -266,24 +277,27 @@ func (b *batch) writeDocuments() error {
 	// The statements that succeeded may have made b.documents outdated, so replaceDocuments looks for each row again.
 	b.rejected = make(map[string]bool)
 	for _, d := range documents {
-		single := b.replaceDocuments([]document{d})
-		if errors.Is(single, entity.ErrDocument) {
+		singleErr := b.replaceDocuments([]document{d})
+		if errors.Is(singleErr, entity.ErrDocument) {
 			b.rejected[d.id] = true
-		} else if single != nil {
-			return single
+		} else if singleErr != nil {
+			return singleErr
 		}
 	}
 
-	// Each document may have passed, because the order has changed. For example, a foreign key may require a new document
-	// before a replaced one, whereas setDocuments writes the new documents last. The caller repeats the rejected writes
-	// alone and the others together, so name any one, or the same batch would fail again.
+	// The loop may find no rejected document, because it writes in another order than setDocuments, which writes the new
+	// documents last. For example, a foreign key may require a new document before a replaced one.
+	//
+	// The caller repeats each rejected write alone, and the other writes together. With no rejected write, it would send
+	// the same batch and fail again. So mark the first document as rejected, which splits the batch.
 	if len(b.rejected) == 0 {
 		b.rejected[documents[0].id] = true
 	}
 	return err
 }
 
-// writeQueue deletes the consumed messages, sets or deletes the alarms, and inserts the sent messages.
+// writeQueue deletes the consumed messages, sets or deletes the alarms, and inserts the sent messages. The argument now
+// is the server's time in Unix microseconds.
 func (b *batch) writeQueue(now int64) error {
 	var removed []ref
 	var alarms, sent [][]any
@@ -297,8 +311,11 @@ func (b *batch) writeQueue(now int64) error {
 		if !w.SetAlarm {
 			continue
 		}
+
+		// A zero w.Alarm deletes the key's alarm.
 		switch alarm := alarmRef(string(w.ID[:])); {
 		case !w.Alarm.IsZero():
+			// The row of an alarm has no method, and has the alarm's time in both columns created and due.
 			at := sqlbase.AlarmTime(w.Alarm).UnixMicro()
 			alarms = append(alarms, queueValues(alarm, &entity.Message{Kind: w.Kind, Key: w.Key}, noAttempts, at, at))
 		case b.queued.has(alarm): // deleting a missing row could lock the gap around it

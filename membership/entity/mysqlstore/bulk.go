@@ -82,7 +82,8 @@ func (s *Store) WriteRows(ctx context.Context, rows entity.Rows) error {
 	return wrap("write rows", s.changeRows(ctx, rows, func(c conn, rows entity.Rows) error { return c.writeRows(rows, withDocuments) }))
 }
 
-// writeRows writes records and queued rows, and replaces those that exist.
+// writeRows writes records and queued rows, and replaces the rows that have the same IDs. If withDocuments is set, it
+// also replaces each record's document, so that a record without a document loses its stored one.
 func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 	var states, queue [][]any
 	var documents []document
@@ -94,10 +95,10 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 		}
 	}
 
-	var ids []string
+	var queueIDs []string
 	for _, m := range rows.Queue {
 		r := queueRef(&m)
-		ids = append(ids, r.id)
+		queueIDs = append(queueIDs, r.id)
 		queue = append(queue, queueValues(r, &m, m.Attempts, m.Created.UnixMicro(), m.Due.UnixMicro()))
 	}
 
@@ -108,9 +109,9 @@ func (c conn) writeRows(rows entity.Rows, withDocuments bool) error {
 		return err
 	}
 
-	// Delete the queued rows that have these IDs, and insert the new ones. An upsert could give a row another receiver,
-	// which selects the row's shard, and Vitess does not allow that.
-	replaced, err := c.locate(ids...)
+	// Replace the queued rows by deleting and inserting them. An upsert might have to change a row's receiver. Vitess
+	// forbids that, because the receiver selects the row's shard.
+	replaced, err := c.locate(queueIDs...)
 	if err != nil {
 		return err
 	}

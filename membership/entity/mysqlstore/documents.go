@@ -52,12 +52,14 @@ func (c conn) replaceDocuments(documents []document) error {
 	return c.setDocuments(documents, existing)
 }
 
-// setDocuments writes documents, and deletes the rows of the empty ones. Existing is true for each row that exists and
-// is locked. The error wraps entity.ErrDocument if the table rejects a document.
+// setDocuments writes documents, and deletes the rows of the empty ones. The map existing is true for each row that
+// exists and that the transaction has locked. The error wraps entity.ErrDocument if the table rejects a document.
 func (c conn) setDocuments(documents []document, existing presence) error {
 	var removed []ref
 	var created, replaced [][]any
 	for _, d := range documents {
+		// The columns are id, kind, key, raw_key, size and doc. Text replaces the bytes that a text column cannot hold,
+		// so raw_key keeps the exact key.
 		row := []any{[]byte(d.id), sqlbase.Text(d.kind), sqlbase.Text(d.key), []byte(d.key), len(d.json), string(d.json)}
 		switch {
 		case existing[d.ref] && len(d.json) == 0:
@@ -65,8 +67,8 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 		case existing[d.ref]:
 			replaced = append(replaced, row)
 		case len(d.json) > 0:
-			// A new row gets a plain insert. With a unique index of the application, an upsert would replace the
-			// document of another key.
+			// A new row gets a plain insert. The application may have added a unique index to the table. If the row
+			// violated that index, an upsert would overwrite the document of another key instead of failing.
 			created = append(created, row)
 		}
 	}
@@ -78,7 +80,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 	if err == nil {
 		err = c.insert(docsTable, created, noUpsert)
 	}
-	if badRow(err) {
+	if badRow(err) { // a document's content may be the cause, as when it violates a constraint
 		return sqlbase.Rejected(err)
 	}
 	return err

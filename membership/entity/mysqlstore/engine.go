@@ -61,18 +61,25 @@ const unguarded = `/*M! SET STATEMENT sql_safe_updates = 0 FOR */ `
 func serverDialect(s settings) dialect {
 	isolation := "transaction_isolation"
 	if s[isolation] == "" {
-		isolation = "tx_isolation" // MariaDB before 11.1
+		isolation = "tx_isolation" // the variable's name in MariaDB before 11.1
 	}
-	// A transaction changes four session variables, in which the application may have its own values. So save copies
-	// them to user variables, restore copies them back, and forget clears the user variables.
-	var save, restore, forget string
+
+	// A transaction changes four session variables. The application shares the connection, and may have its own values
+	// in them. These lists of assignments preserve those values.
+	var (
+		save    string // copies the session variables to user variables
+		restore string // copies the user variables back
+		forget  string // clears the user variables
+	)
 	for _, name := range []string{isolation, "wait_timeout", "innodb_lock_wait_timeout", "lock_wait_timeout"} {
 		save += fmt.Sprintf(`@clusterluck_%[1]s = @@session.%[1]s, `, name)
 		restore += fmt.Sprintf(`%[1]s = @clusterluck_%[1]s, `, name)
 		forget += fmt.Sprintf(`, @clusterluck_%s = NULL`, name)
 	}
 
-	// Turning autocommit off starts the transaction, so the same statement replaces BEGIN.
+	// Turning autocommit off starts the transaction, so no separate BEGIN is needed. The %d is the time in seconds after
+	// which the server closes an idle connection. That frees the locks of a host that is paused or cut off before its
+	// COMMIT.
 	begin := `SET ` + save + `SESSION ` + isolation + ` = 'READ-COMMITTED', wait_timeout = %d, ` + lockTimeouts + `, autocommit = 0`
 
 	bound := boundMySQL
@@ -80,13 +87,13 @@ func serverDialect(s settings) dialect {
 		bound = boundMariaDB
 	}
 	return dialect{
-		// The idle time frees the locks of a host that is paused or cut off before its COMMIT.
 		begin:   func(idle time.Duration) []string { return []string{fmt.Sprintf(begin, int(idle.Seconds()))} },
 		restore: []string{`SET SESSION ` + restore + `autocommit = 1` + forget},
 		bound:   bound,
 		read:    `SELECT `,
 		replica: replicaCondition,
-		// The join yields a row for a missing key too, which a replica may not have received yet.
+		// The outer join yields a row even if no key is found, so the query can still report a replica. Otherwise a key
+		// that a replica has not received yet would look absent.
 		lookup:     `(SELECT 1) AS one LEFT JOIN {table} FORCE INDEX (PRIMARY) ON`,
 		delete:     unguarded + `DELETE %[1]s FROM %[1]s FORCE INDEX (PRIMARY)`,
 		loneWrites: true,
@@ -127,7 +134,8 @@ func vitessDialect(mode string) dialect {
 	}
 }
 
-// examine identifies the engine and checks its settings. It returns the ranges of its shards.
+// examine finds out whether db is a single server or Vitess, and checks its settings. It also returns the range of row
+// IDs that each shard holds. A single server counts as one shard.
 func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, error) {
 	e := &engine{db: db, config: c}
 	pool := e.newPool()
@@ -151,11 +159,11 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 	ranges := []idRange{allIDs()}
 	mode, err := sqlbase.QueryOne(ctx, pool, sqlbase.ScanValue[string], `SELECT @@transaction_mode`)
 	switch {
-	case err == nil: // Vitess, where the database is a keyspace and an optional tablet type
+	case err == nil: // Vitess, where the database's name is that of a keyspace, optionally followed by "@primary"
 		e.dialect = vitessDialect(mode)
 		e.keyspace = strings.TrimSuffix(database.String, "@primary")
 		ranges, err = readRanges(ctx, pool, e.keyspace)
-	case number(err) == unknownVariable: // a single server, whose one range has all IDs
+	case number(err) == unknownVariable: // a single server, so the error is expected
 		e.dialect, err = serverDialect(s), nil
 	}
 	if err != nil {

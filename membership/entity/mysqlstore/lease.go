@@ -85,7 +85,8 @@ func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) ([
 	return slices.Concat(lists...), wrap("reschedule", err)
 }
 
-// reschedule applies the changes to the rows that still match them, and returns those rows. It skips locked rows.
+// reschedule applies the changes, which are keyed by row ID, to the rows of this shard, and returns the changed rows. It
+// skips a row that another transaction has locked, or that differs from what its change expects.
 func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.QueueChange) ([]entity.Message, error) {
 	// First read which of the rows this shard holds, without locking them.
 	ids := slices.Sorted(maps.Keys(changes))
@@ -98,22 +99,23 @@ func (sh *shard) reschedule(ctx context.Context, changes map[string]entity.Queue
 		return nil, err
 	}
 
-	// The test is repeated under the lock, because a row may have changed since the read.
+	// The function apply gives a locked row its new values, or reports false to leave the row unchanged. It checks the
+	// row again, because the row may have changed since the read above.
 	apply := func(q *queued, now int64) bool {
-		c := changes[q.ID]
-		if !sqlbase.Applies(c, &q.Message) {
+		change := changes[q.ID]
+		if !sqlbase.Applies(change, &q.Message) {
 			return false
 		}
-		q.Due, q.Attempts = time.UnixMicro(sqlbase.ChangedDue(c, now)), c.Attempts
+		q.Due, q.Attempts = time.UnixMicro(sqlbase.ChangedDue(change, now)), change.Attempts
 
 		// A size of zero makes loadBodies skip the body.
-		if !c.WithBody {
+		if !change.WithBody {
 			q.ref.size = 0
 		}
 		return true
 	}
 
-	// In one transaction, lock the rows, and store the values that apply gives them.
+	// sh.change runs a transaction. In it, moveRows locks the rows, calls apply for each, and stores the new values.
 	return sh.change(ctx, func(c conn) ([]entity.Message, error) {
 		moved, err := c.moveRows(rows, skipLocked, apply)
 		if err != nil {

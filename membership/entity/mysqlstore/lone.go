@@ -19,12 +19,16 @@ const streakGap = 20 * time.Millisecond
 // false, it has changed nothing, and the caller must send the writes in a transaction.
 func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) bool {
 	c := sh.conn(context.Background(), session)
+
+	// loneWrites is false on Vitess. Its gateway can repeat a statement in a failover, which would look like a conflict.
 	if !c.loneWrites || !fitOneStatement(writes) {
 		return false
 	}
 
+	// A driver counts either the rows that matched or the rows that changed. The two counts are equal here, because the
+	// statement increments the version of each matching row.
 	statement, args := sh.loneStatement(writes)
-	var changed int // the count of matching rows, because the statement increments the version of each
+	var changed int
 	err := session.Run(c.ctx, func() (err error) {
 		changed, err = c.exec(c.bound(statement), args...) // bound limits the statement's wait for locks
 		return err
@@ -33,7 +37,7 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	// The statement changes all rows or none.
 	switch {
 	case err == nil && changed == len(writes):
-		sh.lastLone.Store(new(time.Now())) // a write that follows soon uses a simpler statement
+		sh.lastLone.Store(new(time.Now())) // lets loneStatement detect a streak of writes
 		for _, w := range writes {
 			w.Version = w.Old + 1
 		}
@@ -44,6 +48,8 @@ func (sh *shard) sendLone(session *sqlbase.Session, writes []*sqlbase.Write) boo
 	case err == nil:
 		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), sqlbase.MayHaveCommitted)
 	default:
+		// The statement had no effect if the server refused it, or the driver never sent it. Any other error may have
+		// come from its commit.
 		noEffect := refused(err) || c.unsent(err)
 		sh.db.Fail(writes, err, noEffect)
 	}

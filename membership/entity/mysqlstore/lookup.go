@@ -11,7 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// A lookup implements [sqlbase.Lookup]. Its columns are the state, the meta, and whether they are omitted.
+// A lookup implements [sqlbase.Lookup]. The fields one and many are the columns to select for a single key and for a
+// batch of keys. Each lists three SQL expressions: the state, the metadata, and whether both are omitted because the
+// record is too large for a batch.
 type lookup struct {
 	shard     *shard
 	one, many string
@@ -39,7 +41,7 @@ func (l lookup) Many(ctx context.Context, s *sqlbase.Session, ids []byte) ([]sql
 // lookUp returns a result for each of the concatenated IDs. An ID without a row gets the zero result. The argument
 // columns has the three SQL expressions that [lookup] describes.
 func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
-	// An ID may occur several times, but its row is returned once.
+	// An ID may occur several times, but the query returns its row once. So record the indexes at which each ID occurs.
 	var args []any
 	positions := make(map[string][]int)
 	for id := range slices.Chunk(ids, idLen) {
@@ -49,18 +51,19 @@ func (c conn) lookUp(columns string, ids []byte) ([]sqlbase.ReadResult, error) {
 
 	results := make([]sqlbase.ReadResult, len(args))
 
-	// The dialect's c.lookup names the table, and precedes the condition. On a single server it is an outer join, which
-	// yields one row of NULLs if no ID has a row. That row fills no result, but still reveals a replica.
+	// The query's last column, {stale}, is true on a replica unless Config.AllowReadOnly is set. Scanning a true value
+	// into primary{} fails the query.
+	//
+	// c.lookup is the SQL between FROM and the condition. On a single server it is an outer join, which yields a row
+	// with a NULL ID if no ID has a row. That row fills no result, but still has the column {stale}.
 	_, err := c.query(func(rows *sql.Rows, _ *struct{}) error {
 		var id, state, meta sql.RawBytes
 		var version sql.NullInt64
 		var omitted sql.NullBool
-
-		// Scanning into primary fails the query if the server is a replica, whose rows may be stale.
 		if err := rows.Scan(&id, &version, &state, &meta, &omitted, primary{}); err != nil {
 			return err
 		}
-		for _, i := range positions[string(id)] { // each reader owns its slices
+		for _, i := range positions[string(id)] { // each result gets its own copies, which its caller may change
 			record := entity.Record{State: bytes.Clone(state), Meta: bytes.Clone(meta), Version: uint64(version.Int64)}
 			results[i] = sqlbase.ReadResult{Record: record, Omitted: omitted.Bool}
 		}

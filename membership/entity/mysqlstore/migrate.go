@@ -67,10 +67,12 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	return nil
 }
 
-// migrate applies a file until every shard has its objects.
+// migrate applies one migration file, unless every shard already has the columns, index or table that the file adds. It
+// makes up to alterTries attempts.
 func (s *Store) migrate(ctx context.Context, file string) error {
 	var lastErr error // the result of the latest attempt
 	for try := 0; ; try++ {
+		// Check again after a failed attempt, because the change may have taken effect or another process may have made it.
 		if done, err := s.has(ctx, file); done || err != nil {
 			return err
 		}

@@ -123,10 +123,11 @@ func (c conn) updateQueue(updates []rowUpdate) error {
 }
 
 // columnAssignments returns the assignments of an UPDATE that applies all updates, and the values of their parameters.
-// A column that gets the same value in all rows is assigned directly. Any other gets a CASE with a value for each ID.
+// A column that gets the same value in all rows is assigned as "due = ?". Any other column is assigned as
+// "due = CASE id WHEN ? THEN ? ... ELSE due END", with an ID and a value for each row that sets it.
 func columnAssignments(updates []rowUpdate) (assignments []string, values []any) {
-	const firstValue = 1            // the index of the value in the first pair
-	pairs := make(map[string][]any) // the ID and the value of each row, by column
+	pairs := make(map[string][]any) // by column: the first row's ID, its value, the second row's ID, and so on
+	const firstValue = 1            // the index of the first row's value in such a list
 	varies := make(map[string]bool)
 	for _, u := range updates {
 		for column, value := range u.values {
@@ -139,15 +140,15 @@ func columnAssignments(updates []rowUpdate) (assignments []string, values []any)
 
 	// Sorting keeps the text of the statement independent of the map's order.
 	for _, column := range slices.Sorted(maps.Keys(pairs)) {
-		rows := len(pairs[column]) / 2
-		if rows == len(updates) && !varies[column] {
+		rowCount := len(pairs[column]) / 2
+		if rowCount == len(updates) && !varies[column] {
 			assignments = append(assignments, column+` = ?`)
 			values = append(values, pairs[column][firstValue])
 			continue
 		}
 
 		// The ELSE keeps the value of a row whose update does not set this column.
-		assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
+		assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rowCount)+` ELSE `+column+` END`)
 		values = append(values, pairs[column]...)
 	}
 	return assignments, values

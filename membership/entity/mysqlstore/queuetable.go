@@ -125,17 +125,18 @@ func (c conn) heldStatement(q store.HeldQuery, now int64) (statement string, arg
 		}
 	}
 
-	// A leased row has at least one attempt, and is due when its lease ends. No index has the status. Instead, every
-	// lease ends at nearly the same fraction of a second, within store.LeaseSpread microseconds. So the statement reads
-	// one narrow range of the index for each second, and skips the other rows that are due in that second.
+	// A leased row has at least one attempt, and is due when its lease ends, at most q.Within from now. Other rows may
+	// be due in that period too, and no index tells them apart. But hosts end every lease at nearly the same fraction of
+	// a second, in a range of store.LeaseSpread microseconds. LeaseEnds returns the start of that range in each second,
+	// and the statement reads only these narrow ranges of the index.
 	args = append(args, scopeArgs...)
 	args = append(args, now, now+q.Within.Microseconds())
-	var ends []string
-	for _, end := range sqlbase.LeaseEnds(q.Within, now) {
-		ends = append(ends, `due BETWEEN ? AND ?`)
-		args = append(args, end, end+store.LeaseSpread)
+	var ranges []string
+	for _, start := range sqlbase.LeaseEnds(q.Within, now) {
+		ranges = append(ranges, `due BETWEEN ? AND ?`)
+		args = append(args, start, start+store.LeaseSpread)
 	}
-	leased := `SELECT ` + headerColumns + c.fromQueue("by_due", scope+` AND due > ? AND due <= ? AND attempts > 0 AND (`+strings.Join(ends, ` OR `)+`)`)
+	leased := `SELECT ` + headerColumns + c.fromQueue("by_due", scope+` AND due > ? AND due <= ? AND attempts > 0 AND (`+strings.Join(ranges, ` OR `)+`)`)
 	if !q.Unleased {
 		return leased, args
 	}

@@ -37,8 +37,9 @@ func readRanges(ctx context.Context, db *sqlbase.DB, keyspace string) ([]idRange
 	return parseRanges(names, keyspace)
 }
 
-// parseRanges returns the ranges for names such as "shop/40-80". Each reaches to the start of the next,
-// so they cover all IDs. A range that differs from its shard only costs efficiency.
+// parseRanges returns the sorted ranges of a keyspace's shards, given names such as "shop/40-80". It ignores the upper
+// bound in a name, and ends each range where the next begins, so that the ranges cover all IDs. A range may therefore
+// differ from the IDs that its shard holds. That only costs efficiency, because the gateway routes each row itself.
 func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 	for _, name := range names {
 		bounds, ok := strings.CutPrefix(name, keyspace+"/")
@@ -46,8 +47,8 @@ func parseRanges(names []string, keyspace string) (ranges []idRange, _ error) {
 			continue
 		}
 
-		// A shard's name gives the first digits of its first ID. The only shard of an unsharded keyspace has no range
-		// in its name.
+		// The part before the hyphen has the leading hexadecimal digits of the shard's first ID. The only shard of an
+		// unsharded keyspace may have a name without a hyphen, such as "0", and starts at the lowest ID.
 		digits, _, sharded := strings.Cut(bounds, "-")
 		if !sharded {
 			digits = ""

@@ -37,11 +37,13 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	return purged, next, wrap("purge", err)
 }
 
-// purge removes the rows of the keys that were deleted more than age ago and have no alarm, and returns their number.
-// It skips the rows that another transaction has locked.
+// purge takes the rows of deleted keys. It removes each row whose key was deleted more than age ago and has no alarm,
+// and returns the number of removed rows. It skips the rows that another transaction has locked.
 func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, error) {
-	// The age counts from the deletion or from the version, whichever is later. A key that is created again gets the
-	// current time as its version, which must exceed the purged version.
+	// Lock the rows, and read their ages in microseconds, by ID.
+	//
+	// A key that is created again gets the current time as its version, and that must exceed the purged version. So the
+	// query also reads the version as a time, and counts the age from the version if that is later than the deletion.
 	ages, err := c.findMap[sql.NullInt64](statesTable, `{now} - GREATEST(deleted, version)`, deleted, skipLocked)
 	if err != nil {
 		return 0, err
@@ -55,25 +57,25 @@ func (c conn) purge(deleted []ref, age time.Duration, withDocuments bool) (int, 
 		}
 	}
 
-	// Keep the old keys that still have an alarm in the queue.
-	scheduled, err := c.findMap[bool](queueTable, `alarm`, alarms, noLock)
+	// A key that still has an alarm in the queue is not purged.
+	hasAlarm, err := c.findMap[bool](queueTable, `alarm`, alarms, noLock)
 	if err != nil {
 		return 0, err
 	}
 	var purged []ref
 	for _, alarm := range alarms {
-		if !scheduled[alarm.id] {
+		if !hasAlarm[alarm.id] {
 			purged = append(purged, stateRef([]byte(alarm.home))) // home is the ID of the key's state
 		}
 	}
 
 	// Writing an empty document deletes the key's document.
 	if withDocuments {
-		var none []document
+		var empty []document
 		for _, r := range purged {
-			none = append(none, document{ref: r})
+			empty = append(empty, document{ref: r})
 		}
-		if err := c.replaceDocuments(none); err != nil {
+		if err := c.replaceDocuments(empty); err != nil {
 			return 0, err
 		}
 	}
@@ -105,16 +107,17 @@ func (s *Store) readPage[T any](ctx context.Context, w walk, load func(conn, []r
 	return page, next, nil
 }
 
-// advance returns the wanted rows of the next page of w, with their shard. Next is the cursor of the following page,
-// and is empty after the last.
+// advance reads the IDs and sizes of the page that follows w.cursor. It returns the page's shard, and the rows for which
+// w.size is not NULL. The result next is the cursor of the following page, or empty after the last page.
 func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, next string, err error) {
 	after, err := sqlbase.ParseCursor(w.cursor, w.limit)
 	if err != nil {
 		return nil, nil, "", err
 	}
 
-	// A page lies within one shard.
-	sh = s.shards.of(string(after) + "\x00") // the least string that follows
+	// A page lies within one shard. The appended byte gives the least string above the cursor, so a cursor at the last
+	// ID of a shard selects the next shard.
+	sh = s.shards.of(string(after) + "\x00")
 	limit := min(w.limit, sqlbase.BulkRows)
 	statement, args := w.pageQuery(sh, after, limit)
 
@@ -138,11 +141,12 @@ func (s *Store) advance(ctx context.Context, w walk) (sh *shard, wanted []ref, n
 		}
 	}
 
-	// The walk continues in this shard if the page has reached a limit, and otherwise in the next.
 	switch {
 	case len(page) == limit || len(page) < len(rows):
+		// The page has reached its limit of rows or of bytes, so this shard may have more rows.
 		next = page[len(page)-1].id
 	case sh.last != allIDs().last:
+		// This shard has no more rows, and another shard follows.
 		next = sh.last
 	}
 	return sh, wanted, hex.EncodeToString([]byte(next)), nil

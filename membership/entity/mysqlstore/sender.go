@@ -9,11 +9,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/sqlbase"
 )
 
-// send writes a batch, and records the outcome in each write. Stalled reports that an earlier batch is overdue, or has
-// met a lock.
+// send writes a batch, and records the outcome in each write. The argument stalled reports that an earlier batch is
+// overdue or has met a lock, so that this batch may have to wait too.
 func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled bool) {
-	// First try a single statement outside a transaction, which is faster. It may have no lock timeout, so it is not
-	// used behind a stalled batch, where such statements could occupy every connection.
+	// First try a single statement outside a transaction, which is faster. Such a statement may have no lock timeout.
+	// So avoid it while a batch is stalled, or statements that wait for the same lock could occupy every connection.
 	if !stalled && sh.sendLone(session, writes) {
 		return
 	}
@@ -22,8 +22,9 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 		return
 	}
 
-	// The time limit exists to reclaim a silent connection. Twelve statement limits are a minute, or more while the
-	// server is slow. The batch must not give up while a caller still waits, so a longer Timeout raises the limit.
+	// Limit the transaction's time, so that a connection on which the server never replies is reclaimed. StatementLimit
+	// is 5 seconds, or more while the server is slow, so the limit is at least a minute. It must also last as long as
+	// any write's caller waits, which is w.Timeout.
 	limit := 12 * sh.db.StatementLimit()
 	for _, w := range writes {
 		limit = max(limit, w.Timeout)
@@ -38,6 +39,7 @@ func (sh *shard) send(session *sqlbase.Session, writes []*sqlbase.Write, stalled
 	switch {
 	case err == nil:
 	case errors.As(err, new(commitError)):
+		// The COMMIT itself has failed, so its outcome is unknown. After any other error, nothing was committed.
 		sh.db.Fail(b.writes, err, sqlbase.MayHaveCommitted)
 	case errors.Is(err, entity.ErrDocument):
 		// The table has rejected a document. Repeat each write with a rejected document in a batch of its own, so that

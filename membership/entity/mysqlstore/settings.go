@@ -49,6 +49,7 @@ func (s settings) readOnly() bool {
 
 // check returns an error that names the first unsafe setting.
 func (s settings) check(c Config) error {
+	// These are the reasons that several rules share.
 	const (
 		lossy = "a crash could lose acknowledged updates"
 		dirty = "a read could return an update that is then rolled back"
@@ -61,6 +62,10 @@ func (s settings) check(c Config) error {
 	packet, err := strconv.Atoi(s["max_allowed_packet"])
 	smallPacket := err == nil && packet < minPacket // a variable that s lacks passes, as in the other rules
 	modes := strings.Split(s["sql_mode"], ",")
+
+	// Some rules accept more values than their message asks for. In MariaDB, innodb_flush_log_at_trx_commit = 3 also
+	// flushes each commit. The default sql_select_limit is the largest uint64. An empty or binary
+	// character_set_results converts nothing.
 	for _, rule := range []struct {
 		name         string
 		unsafe       bool
@@ -111,24 +116,27 @@ func (s *Store) checkShards(ctx context.Context) error {
 	_, err := s.shards.askAll(ctx, reading(func(c conn) (struct{}, error) {
 		var flush, sync, packet, isolation string
 
-		// The gateway routes a query by row ID, so the shard's first ID leads to the shard's server.
+		// c.ask evaluates expressions on the server that holds a row ID, so the shard's first ID selects its server.
 		err := c.ask(c.shard.first, `@@global.innodb_flush_log_at_trx_commit, @@global.sync_binlog, @@global.max_allowed_packet, @@global.transaction_isolation`,
 			&flush, &sync, &packet, &isolation)
 		if err != nil {
 			return struct{}{}, err
 		}
 
-		// Stricter isolation levels take gap locks, and no server detects a deadlock that spans shards. The store
-		// cannot set the level in its session, because every commit would then depend on the first shard. A
-		// store with AllowReadOnly is exempt, because that setting is meant for the source of a copy.
-		if len(s.shards.all()) > 1 && isolation != "READ-COMMITTED" && !s.engine.config.AllowReadOnly {
+		// With several shards, each server must use READ COMMITTED. The stricter levels take gap locks, and no server
+		// detects a deadlock that spans shards. The store cannot set the level itself: the gateway would ask one shard
+		// about the setting, so every commit would depend on that shard.
+		//
+		// AllowReadOnly waives the rule, because it is meant for a store that entity.CopyStore only copies from.
+		needsReadCommitted := len(s.shards.all()) > 1 && !s.engine.config.AllowReadOnly
+		if needsReadCommitted && isolation != "READ-COMMITTED" {
 			return struct{}{}, fmt.Errorf("transaction_isolation is %s, want READ-COMMITTED in the configuration of each shard's MySQL: "+
 				"gap locks would stall the commits that span shards", isolation)
 		}
 
 		// The rule for sync_binlog applies only if the binary log is on, so assume that it is.
-		own := settings{"log_bin": "ON", "innodb_flush_log_at_trx_commit": flush, "sync_binlog": sync, "max_allowed_packet": packet}
-		return struct{}{}, own.check(s.engine.config)
+		ofShard := settings{"log_bin": "ON", "innodb_flush_log_at_trx_commit": flush, "sync_binlog": sync, "max_allowed_packet": packet}
+		return struct{}{}, ofShard.check(s.engine.config)
 	}))
 	return err
 }

@@ -50,15 +50,16 @@ func (s *TxStore) EnableDocuments(ctx context.Context) error {
 // enableDocuments creates the table of documents and its function, or updates them, and checks that they work.
 func (s *TxStore) enableDocuments(ctx context.Context) error {
 	t := s.table
-	complete, err := sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
+	bothExist, err := sqlbase.QueryOne(ctx, s.pool, sqlbase.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
 		t.quoted("_docs"), t.quoted(documentsFunction))
 	if err != nil {
 		return err
 	}
 
-	// Create the objects if one is missing. Otherwise only replace an earlier revision of the function.
+	// If the table and the function exist, revise replaces the function if it is outdated. Otherwise the whole script
+	// runs.
 	script := strings.ReplaceAll(documentsSQL, defaultTable, t.name)
-	if complete {
+	if bothExist {
 		err = t.revise(ctx, s.pool, documentsFunction, documentsRevision, script)
 	} else {
 		err = t.runScript(ctx, s.pool.SQL, script)
@@ -67,15 +68,19 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 		return err
 	}
 
-	// After a rename or a restore of the schema, the function may still name other tables, so point it at this store's.
-	// Then refuse a table that a crash would empty.
+	// After the schema was renamed or restored under another name, the function may still use the tables of the old
+	// schema. rebind points it at the tables of this store.
 	if err := t.rebind(ctx, s.pool, documentsFunction); err != nil {
 		return err
 	}
+
+	// A crash would empty an unlogged table.
 	if err := checkLogged(ctx, s.pool, t.quoted("_docs")); err != nil {
 		return err
 	}
-	// Write an empty list as a test. It needs the same columns, index and privileges as any other list.
+
+	// As a test, call the function with no IDs and no changes. That needs the same columns, index and privileges as any
+	// other call.
 	_, err = s.pool.Exec(ctx, s.sql.writeDocuments, []byte{}, []byte("[]"))
 	return err
 }

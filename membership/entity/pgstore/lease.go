@@ -16,15 +16,19 @@ import (
 // so a role that cannot change the schema can use it.
 type leaseStatements struct{ upcoming, reschedule, kinds string }
 
-// newLeaseStatements returns the statements. Fill expands placeholders such as {queue} and {replan}; see [filler].
+// newLeaseStatements returns the statements. The function fill expands placeholders such as {queue} and {replan}; see
+// [filler].
 func newLeaseStatements(fill func(string) string) leaseStatements {
 	return leaseStatements{
-		// $1 kinds, $2 earliest due time or NULL, $3 lookahead, $4 keys whose messages to skip, $5 limit on the rows of
-		// each kind. Times are in microseconds, and hexList encodes the two lists.
+		// $1 kinds, $2 earliest due time or NULL, $3 time from now until the latest due time, $4 keys whose messages to
+		// skip, $5 limit on the rows of each kind. Times are in microseconds. [hexList] encodes $1 and $4, with a prefix
+		// on each element that substr removes.
 		//
-		// The join yields the time even if no row matches. A subquery hides the limit from the planner, which then
-		// reads the index in order even if its statistics promise that few rows are due. The outer LIMIT NULL removes
-		// no row. It lowers the estimated cost, which for many kinds could start the JIT compiler.
+		// The outer join yields a row with the server's time even if no row of the queue matches.
+		//
+		// The limit $5 is in a subquery to hide it from the planner. The planner then reads the index in order, even if
+		// its statistics promise that few rows are due. The outer LIMIT NULL removes no row, but lowers the estimated
+		// cost. With many kinds, a high estimate could start the JIT compiler.
 		upcoming: fill(`SELECT ` + micros("now()") + `, current_setting('transaction_read_only')::boolean,
 				coalesce(id, ''), kind, key, coalesce(alarm, false), coalesce(size, 0), ` + micros("due") + `, coalesce(attempts, 0)
 			FROM (SELECT 1) AS one LEFT JOIN (
@@ -37,8 +41,9 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 				) AS earliest LIMIT (SELECT NULL::bigint)
 			) AS found ON true WHERE {replan}`),
 
-		// $1 JSON array of [leaseChange]. The statement waits for no lock, so it cannot deadlock with a batch of
-		// commits. A crash of the server may undo it, which only makes the rows due at their earlier times.
+		// $1 JSON array of [leaseChange]. The condition from changeApplies skips locked rows, so the statement cannot
+		// deadlock with a batch of commits. It also turns off the wait for the disk. A crash of the server may therefore
+		// undo the statement, which only makes the rows due at their earlier times.
 		reschedule: fill(`UPDATE {queue} AS q SET attempts = c.attempts, due = ` + markedDue + `
 			FROM json_to_recordset($1::text::json)
 				AS c (id text, old_due bigint, old_attempts bigint, delay bigint, attempts bigint, with_body boolean, mark bigint)
@@ -109,9 +114,9 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 		return err
 	}, s.sql.upcoming, hexList(q.Kinds), from, q.Within.Microseconds(), hexList(q.Skip), max(q.Limit, 0))
 	if err == nil && len(results) > 0 && results[0].readOnly {
-		// The server takes no writes, so send an empty write. If no connection leads to a primary, the write fails, and
-		// Upcoming returns its error. Otherwise the pool finds the primary, and Upcoming returns the rows that it has
-		// already read. They may be stale, but Reschedule checks each row again.
+		// The rows came from a server that takes no writes, such as a standby. Send an empty write, which makes the pool
+		// look for a connection to the primary. If the pool finds none, Upcoming returns the write's error. Otherwise it
+		// returns the rows that it has already read. They may be stale, but Reschedule checks each row again.
 		_, err = s.reschedule(ctx, nil)
 	}
 	if err != nil {

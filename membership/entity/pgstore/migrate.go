@@ -53,7 +53,7 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	return nil
 }
 
-// migrate applies the migrations in order. Each may be repeated.
+// migrate applies the migrations in order. It is safe to call again after an error.
 func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 	if db.Stats().MaxOpenConnections == 1 { // the lock occupies one connection
 		return errors.New("the sql.DB allows 1 open connection, want at least 2")
@@ -62,7 +62,7 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 	if err != nil {
 		return fmt.Errorf("wait for other migrations: %w", err)
 	}
-	defer lock.Rollback()
+	defer lock.Rollback() // releases the lock
 
 	has, err := s.detect(ctx)
 	if err != nil {
@@ -70,15 +70,16 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 	}
 	t := s.table
 
-	// The first migration also replaces an outdated commit function. NewTx has tried that, but ignores a refusal.
+	// NewTx has created the tables of the first migration, but running it again also replaces an outdated commit
+	// function. NewTx keeps that function without an error if the server refuses to replace it. Here that is an error.
 	if has.OldFunction {
 		if err := t.runScript(ctx, db, t.migration(sqlbase.TablesFile)); err != nil {
 			return fmt.Errorf("%s: %w", sqlbase.TablesFile, err)
 		}
 	}
 
-	// The scripts for the status and the requests do nothing if their objects exist. The index needs the condition,
-	// because buildIndex would drop a valid index too.
+	// StatusFile and RequestsFile do nothing if their objects exist, so they run unconditionally. buildIndex starts by
+	// dropping the index, so it must not run if the index is valid.
 	if err := t.runScript(ctx, db, t.migration(sqlbase.StatusFile)); err != nil {
 		return fmt.Errorf("%s: %w", sqlbase.StatusFile, err)
 	}
@@ -100,6 +101,7 @@ func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
 // an index, which waits for all older snapshots. The two would deadlock.
 func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
 	for {
+		// At a stricter level, the transaction would keep its first snapshot until it ends.
 		tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 		if err != nil {
 			return nil, err
@@ -115,6 +117,8 @@ func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
 				return tx, nil
 			}
 		}
+
+		// Another process holds the lock, or a statement has failed.
 		tx.Rollback()
 		if err != nil {
 			return nil, err

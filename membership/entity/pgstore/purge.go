@@ -57,7 +57,8 @@ func (s *TxStore) Purge(ctx context.Context, kind, cursor string, age time.Durat
 	return int(n), next, wrap("purge", err)
 }
 
-// findDeleted returns the hexadecimal IDs of the deleted keys in one page.
+// findDeleted examines the page of rows that follows cursor, and returns the hexadecimal IDs of the kind's deleted keys.
+// The result next is the cursor of the following page, or empty after the last page.
 func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []string, next string, err error) {
 	after, err := hex.DecodeString(cursor)
 	if err != nil {
@@ -65,7 +66,7 @@ func (s *TxStore) findDeleted(ctx context.Context, kind, cursor string) (ids []s
 	}
 
 	// With the optional index on kinds, the query skips the rows of other kinds. An operator may add that index while
-	// the store is open, so the first page of each purge looks for it again.
+	// the store is open, so the first page of each purge calls findIndex to update s.indexed.
 	if cursor == "" {
 		if err := s.findIndex(ctx); err != nil {
 			return nil, "", err

@@ -255,14 +255,14 @@ func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store
 
 	list := make([]change, 0, len(changes))
 	for _, c := range changes {
-		// The server would round Due to microseconds, so truncate it first.
+		// Truncate Due to microseconds, as the other SQL stores do. The server would round it, possibly up.
 		row := change{
 			leaseChange: newLeaseChange(entity.QueueChange(c.QueueChange)), IfScheduled: c.IfScheduled,
 			Due: c.Due.Truncate(time.Microsecond).UTC(), Pos: c.Pos, Status: c.Status, Crashes: c.Crashes,
 		}
 
-		// A change without an error field keeps the last error. To clear the error, the field must be present, and
-		// byteaText is not empty even for an empty text.
+		// The statement keeps the row's last error if the JSON has no field "error", and clears it if the field holds
+		// an empty text. byteaText encodes an empty text as `\x`, so omitempty does not drop that field.
 		if c.SetError {
 			row.Error = byteaText(c.Error)
 		}

@@ -59,7 +59,8 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 		return nil, "", wrap("scan", err)
 	}
 
-	if cursor == "" { // an operator may add the index while the store is open
+	// An operator may add the index on kinds while the store is open, so the first page looks for it again.
+	if cursor == "" {
 		if err := s.findIndex(ctx); err != nil {
 			return nil, "", wrap("scan", err)
 		}
@@ -71,13 +72,15 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 
 	type row struct {
 		id, key, state []byte
-		last           bool // of the examined rows, although the table may have more
+		last           bool // the query has examined its limit of 4,096 rows, and this row is the last of them
 	}
 	rows, err := sqlbase.QueryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.id, &r.key, &r.state, &r.last)
 	}, query, blob(after), blob([]byte(kind)), limit, sqlbase.PageBytes)
 
-	// The scan continues after a row that has reached any limit, even if the page is empty.
+	// The query ends at a limit on the examined rows, on the entries or on their bytes. The row that reaches a limit
+	// becomes the next cursor. If no row does, the scan is complete. A row without a state is there only for the cursor,
+	// so a page may be empty although the scan continues.
 	size := 0
 	for _, r := range rows {
 		if len(r.state) > 0 {

@@ -35,7 +35,8 @@ type sender struct {
 	contended atomic.Pointer[time.Time] // when a write last met a lock
 }
 
-// send writes a batch in one statement, and records the outcome in each write.
+// send writes a batch in one statement, and records the outcome in each write. The argument stalled reports that an
+// earlier batch is overdue or has met a lock.
 //
 // Suppose that an application's transaction has locked the row of one key. The first batch with that key waits until
 // the lock timeout, and none of its writes takes effect. Sending the same batch again would starve the other keys for
@@ -50,9 +51,10 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 		return
 	}
 
-	// The commit function does not write delayed messages or request IDs, so the statement inserts them itself. Such a
-	// statement locks their table before it can set a lock timeout. If its wait could delay other writes, run it in a
-	// transaction that sets the timeout first.
+	// Most rows are written by a function in the database, which has a lock timeout. outgrowsFunction reports that a
+	// write has delayed messages or request IDs, which the statement inserts outside that function. The statement then
+	// locks their table before it can set a timeout. If that wait could delay other writes, make session.Run wrap the
+	// statement in a transaction that sets the timeout first.
 	mayDelayOthers := len(batch) > 1 || stalled
 	if mayDelayOthers && slices.ContainsFunc(batch, outgrowsFunction) {
 		session.Around = s.locks.withLockTimeout
@@ -62,8 +64,8 @@ func (s *sender) send(session *sqlbase.Session, batch []*sqlbase.Write, stalled 
 	switch {
 	case err == nil:
 	case len(batch) == 1 && errors.Is(err, errMissingRow):
-		// The write expected a row that does not exist, which is a conflict. In a larger batch the error does not tell
-		// which write caused it, so the default case repeats each write alone.
+		// The write expected a row that does not exist. That is a conflict, which version 0 without an error reports. In
+		// a larger batch the error does not tell which write caused it, so the default case repeats each write alone.
 		batch[0].Version = 0
 	case sqlState(err) == documentRejected:
 		rejectDocuments(batch, err)
@@ -127,7 +129,8 @@ func (s *sender) failSearch(batch []*sqlbase.Write, err error) {
 	}
 }
 
-// lockedRows returns the hexadecimal IDs of the rows that a batch needs, and that cannot be locked.
+// lockedRows returns the hexadecimal IDs of the rows that a batch needs in the table of set, and that another session
+// has locked.
 func (s *sender) lockedRows(session *sqlbase.Session, set rowSet, batch []*sqlbase.Write) (map[string]bool, error) {
 	var ids []string
 	for _, w := range batch {
@@ -137,12 +140,13 @@ func (s *sender) lockedRows(session *sqlbase.Session, set rowSet, batch []*sqlba
 		return nil, nil
 	}
 
-	// The query returns the IDs whose row exists, but is skipped by an attempt to lock it.
+	// eachHex selects each ID of a comma-separated list, as the column hex. The two added conditions keep an ID if its
+	// row exists, but an attempt to lock the row skips it.
 	row := `SELECT true FROM ` + s.table.quoted(set.suffix) + ` WHERE id = ` + set.id
 	query := s.sql.eachHex + ` AND (` + row + `) AND (` + row + ` FOR ` + set.mode + ` SKIP LOCKED) IS NULL`
 
-	// SKIP LOCKED still waits for a lock on the table, so run the query with a lock timeout. Around wraps each
-	// statement of the session.
+	// SKIP LOCKED still waits for a lock on the whole table, so the query needs a lock timeout. session.Run passes its
+	// statements through session.Around, so replace that wrapper for this query.
 	usual := session.Around
 	session.Around = s.locks.withLockTimeout
 	defer func() { session.Around = usual }()

@@ -34,25 +34,28 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*sqlbase.DB, *lockWatch
 		Discard:        discard,
 		Transient:      lostRace,
 		Misdirected:    func(err error) bool { return readOnly(err) || unsent(err) },
+
+		// The pool runs its statements through Around, and f sends them. Each path goes through w.run, which starts a
+		// search for locked tables if f is slow.
 		Around: func(ctx context.Context, s *sqlbase.Session, f func() error) error {
 			switch {
-			// A table is known to be locked, so limit the wait for it. That applies only once the store's constructor
-			// has succeeded, which open reports.
 			case w.found.Load() != nil && w.open.Load():
+				// A search has found a locked table, and the store's constructor has succeeded. Limit the wait for that
+				// table. Doing so for every statement would cost two more round trips each time.
 				return w.withLockTimeout(ctx, s, f)
 			case pinned.Load():
 				return w.run(func() error { return inTransaction(ctx, s, beginStatement, f) })
 			}
-
-			// If the statement is slow, run starts a search for locks.
 			return w.run(f)
 		},
 	})
 	return w.pool, w
 }
 
-// inTransaction calls f in a transaction, unless s is already in one. Begin is the format of its
-// first statement, such as beginStatement. Its %d is the time in milliseconds for which the transaction may be idle.
+// inTransaction calls f in a transaction, and commits unless f fails. If s is already in a transaction, it just calls f.
+//
+// The argument begin is the format of the statement that starts the transaction, such as beginStatement. Its %d receives
+// the time in milliseconds for which the transaction may be idle.
 func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func() error) error {
 	if s.InTransaction {
 		return f()
@@ -69,8 +72,8 @@ func inTransaction(ctx context.Context, s *sqlbase.Session, begin string, f func
 			discard(s.Conn) // it may still be in the transaction
 		}
 
-		// A fault of the connection usually leaves the outcome unknown. No COMMIT was sent here, so mark the error as
-		// having had no effect.
+		// After a fault of the connection, a caller must usually assume that its statement may have committed. No COMMIT
+		// was sent here, so Unavailable marks the error as having had no effect.
 		if unusable(err) {
 			return sqlbase.Unavailable(err)
 		}

@@ -165,10 +165,11 @@ func checkLogged(ctx context.Context, p *sqlbase.DB, quoted string) error {
 	return fmt.Errorf("table %s is unlogged or temporary, so a crash would empty it", name)
 }
 
-// extend runs the first migration, unless everything that it creates exists. If there is no queue yet, it runs the
-// later migrations too, which are cheap on an empty queue.
+// extend gives a table of states the columns, queue and functions that a [TxStore] needs, unless they all exist. They
+// come from the first migration, sqlbase.TablesFile. If there is no queue yet, extend runs the later migrations too,
+// which are cheap on an empty queue.
 func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
-	// The query counts the two columns and the six objects of that migration.
+	// The query reports whether all eight objects exist: two columns, the queue, its two indexes, and three functions.
 	const query = `SELECT
 		(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname IN ('meta', 'deleted')) +
 		(SELECT count(*) FROM (SELECT relnamespace, relname FROM pg_class UNION SELECT pronamespace, proname FROM pg_proc) AS o (ns, name)
@@ -181,7 +182,8 @@ func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
 	}
 
 	return alter(ctx, p.SQL, func(tx *sql.Tx) error {
-		// Another process may have finished meanwhile, and be using the table.
+		// Check again under the lock that alter holds. Another process may have extended the table meanwhile, and be
+		// using it.
 		if err := tx.QueryRowContext(ctx, query, t.quoted(""), t.schema, t.name).Scan(&complete); err != nil || complete {
 			return err
 		}
@@ -196,7 +198,7 @@ func (t table) extend(ctx context.Context, p *sqlbase.DB) error {
 		if hasQueue {
 			script = t.migration(sqlbase.TablesFile)
 		}
-		// While ALTER TABLE waits for its lock, it blocks every other user of the table.
+		// While ALTER TABLE waits for its lock, it blocks every other user of the table, so limit that wait.
 		_, err = tx.ExecContext(ctx, `SET LOCAL lock_timeout = '2s'; SET LOCAL search_path = `+quote(t.schema)+`;`+script)
 		return err
 	})

@@ -46,16 +46,17 @@ func newCommitStatements(t table, intended string) (s commitStatements) {
 	return s
 }
 
-// commitStatement returns the SQL for a batch with the given parts. It calls the database function {commit}, whose
-// column written concatenates the IDs of the writes that had no conflict.
+// commitStatement returns the SQL for a batch with the given parts. It calls the database function {commit}, which
+// returns the concatenated IDs of the writes that had no conflict, in the column "written".
 //
-// The SQL condition intended fails the statement if its arguments were meant for another table; see [newStatements].
+// The argument intended is an SQL condition. It fails the statement if the statement's arguments were meant for another
+// table; see [newStatements].
 func commitStatement(t table, intended string, parts commitParts) string {
 	fill := filler(t)
-	params := 10 // nine for the function, and the tag that intended checks
+	lastParam := 10 // $1 to $9 are the function's arguments, and $10 is the table's tag
 	nextParam := func() string {
-		params++
-		return "$" + strconv.Itoa(params)
+		lastParam++
+		return "$" + strconv.Itoa(lastParam)
 	}
 
 	// Each requireBound fails the statement if that function uses the tables of another schema, as after a restore.
@@ -65,9 +66,10 @@ func commitStatement(t table, intended string, parts commitParts) string {
 		commit += ` AND ` + t.requireBound(documentsFunction) + fill(` AND {write_docs}(written, `+nextParam()+`::bytea)`)
 	}
 
-	// The function does not write delayed messages or request IDs. So the statement names the function's result
-	// committed, and inserts these rows itself. Each row has the ID of its write, as sender or home. The call of
-	// position finds that ID in written, so a write with a conflict inserts nothing.
+	// The function does not write delayed messages or request IDs. The statement inserts those rows itself, in WITH
+	// clauses that read the function's result as "committed". Each row carries the ID of its write, in the field
+	// "sender" or "home". A row is inserted only if that ID occurs in "written", so a write with a conflict inserts
+	// nothing.
 	var inserts string
 	if parts&withDelayed != 0 {
 		// A message whose time has already passed is treated like any new message: its row is due after
@@ -114,12 +116,14 @@ func (s *statements) swapArgs(batch []*sqlbase.Write) []any {
 	return append(r.args(), keys.String(), s.tag)
 }
 
-// commit is the writeFunc of a TxStore. schema.sql describes the arguments.
+// commit is the [writeFunc] of a TxStore. It encodes a batch as the arguments of the commit function, which schema.sql
+// describes. The argument stalled reports that an earlier batch is overdue or has met a lock.
 func (s *statements) commit(conn *sql.Conn, batch []*sqlbase.Write, stalled bool) error {
-	// A lone write may use a plain statement instead of the database's commit function, but not behind an overdue
-	// batch, which stalled reports. A plain statement locks its tables before it can set a lock timeout. During a
-	// REINDEX of the queue, such statements would occupy every connection, and block the writes that do not use the
-	// queue.
+	// For the most common writes, s.lone returns a plain statement, which is cheaper than the function.
+	//
+	// Do not use it while a batch is stalled, because a plain statement locks its tables before it can set a lock
+	// timeout. During a REINDEX of the queue, such statements would occupy every connection, and block even the writes
+	// that do not use the queue.
 	if len(batch) == 1 && !stalled {
 		if statement, args := s.lone(batch[0]); statement != "" {
 			return queryLone(conn, batch[0], statement, args)
@@ -167,8 +171,8 @@ type commitLists struct {
 	documents, delayed, requests objects // see commitParts
 }
 
-// add appends the changes of w, which is write n of its batch. The add method of each list appends a JSON object with
-// n, a kind and a key. Its remaining arguments format the object's other fields.
+// add appends the changes of w, which is write number n of its batch, counting from 1. Each change becomes a JSON object
+// with the fields "n", "kind" and "key". The format that is passed to [objects.add] supplies the other fields.
 func (l *commitLists) add(n int, w *sqlbase.Write) {
 	// The commit function creates a row for each key in l.fresh, and reports a conflict if the row exists. A write with
 	// OmitRecord changes only the queue. For its key, the function makes the same check, but creates no row.
@@ -187,8 +191,8 @@ func (l *commitLists) add(n int, w *sqlbase.Write) {
 		if m.Due.IsZero() {
 			l.sent.add(n, m.Kind, m.Key, message, m.ID, m.Method, m.Body)
 		} else {
-			// The function does not write a delayed message. The enclosing statement does, if the function lists the ID
-			// in sender as written; see [commitStatement].
+			// A delayed message is inserted outside the function, and only if w had no conflict. The field "sender" has
+			// the ID of w for that check; see [commitStatement].
 			l.delayed.add(n, m.Kind, m.Key, message+`,"sender":"\\x%x","due":"%s"`, m.ID, m.Method, m.Body, w.ID[:], alarmText(m.Due))
 		}
 	}
@@ -211,8 +215,9 @@ func outgrowsFunction(w *sqlbase.Write) bool {
 	return len(w.Requests) > 0 || slices.ContainsFunc(w.Send, func(m entity.Message) bool { return !m.Due.IsZero() })
 }
 
-// query runs the statement of a batch, and sets the version of each write that succeeded. The batch is sorted by ID.
-// The statement returns the concatenated IDs of those writes, and the version at which Commit starts a new row.
+// query runs the statement of a batch, and sets the version of each write that succeeded. The batch must be sorted by
+// ID. The statement returns one row with two columns: the concatenated IDs of the writes that succeeded, and the first
+// version of a row that Commit has created, which is positive.
 func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any) error {
 	result, err := conn.QueryContext(context.Background(), statement, args...)
 	if err != nil {
@@ -227,7 +232,8 @@ func query(conn *sql.Conn, batch []*sqlbase.Write, statement string, args []any)
 			return err
 		}
 	}
-	// The result precedes the commit, which can still fail.
+
+	// The server sends the row before it commits. If the commit then fails, Err or Close reports that.
 	if err := cmp.Or(result.Err(), result.Close()); err != nil {
 		return err
 	}

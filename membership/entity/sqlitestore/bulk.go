@@ -61,8 +61,9 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 	return page, next, wrap("read queue", err)
 }
 
-// readPage returns the rows of a query that follow the rowid in cursor. The function scan reads one row, and returns
-// its size in bytes. The result next is the cursor of the following page, or empty if the rows have run out.
+// readPage returns one page of a query that lists rows after a given rowid, in order. The cursor is that rowid in
+// decimal, or empty for the first page. The function scan reads one row, and returns its size in bytes. The result next
+// is the cursor of the following page, or empty if the rows have run out.
 func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 	scan func(rows *sql.Rows, rowid *int64, row *T) (int, error),
 ) (page []T, next string, err error) {
@@ -73,15 +74,17 @@ func (s *Store) readPage[T any](ctx context.Context, query, cursor string,
 		}
 	}
 
-	// If the database is locked, read calls the function again, so each call starts from an empty page. The query does
-	// not take ctx, because some drivers keep the lock of an interrupted statement.
 	err = s.read(ctx, func(conn *sql.Conn) error {
-		page, next = nil, ""
+		page, next = nil, "" // s.read calls this function again if the database is locked
+
+		// The query does not take ctx, because some drivers keep the lock of an interrupted statement.
 		rows, err := conn.QueryContext(context.Background(), query, after)
 		if err != nil {
 			return err
 		}
 		defer rows.Close()
+
+		// The row that fills the page sets next, which ends the loop.
 		for total := 0; next == "" && rows.Next(); {
 			var rowid int64
 			var row T

@@ -68,13 +68,14 @@ func (s *Store) DropMessages(ctx context.Context, kind, key string) (int, error)
 }
 
 // editRows finds a kind's rows with the query e.find, changes them with the statement e.change, and returns how many it
-// has changed. Both statements take arg. The pages that precede an error stay changed.
+// has changed. The argument arg is the ?2 of both statements, such as a key or the current time. After an error, the
+// earlier pages stay changed.
 func (s *Store) editRows(ctx context.Context, e rangeEdit, kind string, arg any) (changed int, err error) {
 	scan := func(rows *sql.Rows, p *position) error { return rows.Scan(&p.created, &p.rowid) }
 	last := position{math.MinInt64, math.MinInt64}
 
-	// The rows are found without the write lock, and changed in one short transaction for each page. Each search
-	// continues after last.
+	// Each round finds the page that follows the position last, without the write lock. It then changes that page in one
+	// short transaction.
 	for {
 		found, err := s.query(ctx, e.find, []any{[]byte(kind), arg, last.created, last.rowid, sqlbase.BulkRows}, smallResults, scan)
 		if err != nil || len(found) == 0 {

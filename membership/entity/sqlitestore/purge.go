@@ -33,12 +33,15 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 		old bool // the key was deleted before the cutoff
 	}
 	cutoff := now() - age.Microseconds()
+
+	// The cursor is the first key of a page. The query returns live keys too, so that a page examines a bounded number
+	// of rows. It reads one extra row, whose key is the next cursor.
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.key, &r.old) }
 	rows, err := s.query(ctx, s.sql.findDeleted, []any{[]byte(kind), []byte(cursor), cutoff, purgeRows + 1}, smallResults, scan)
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}
-	if len(rows) > purgeRows { // the extra row is the next cursor
+	if len(rows) > purgeRows {
 		rows, next = rows[:purgeRows], rows[purgeRows].key
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool { return !r.old })
@@ -46,7 +49,7 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 		return 0, next, nil
 	}
 
-	documents, err := s.hasDocuments(ctx)
+	withDocuments, err := s.hasDocuments(ctx)
 	if err != nil {
 		return 0, "", wrap("purge", err)
 	}
@@ -56,7 +59,7 @@ func (s *Store) Purge(ctx context.Context, kind, cursor string, age time.Duratio
 	err = s.update(ctx, func(tx *transaction) error {
 		for _, r := range rows {
 			removed, err := tx.exec(s.sql.purge, []byte(kind), []byte(r.key), cutoff, sqlbase.AlarmID(kind, r.key))
-			if removed && documents {
+			if removed && withDocuments {
 				err = s.writeDocument(tx, kind, r.key, nil) // deletes the document
 			}
 			if err != nil {

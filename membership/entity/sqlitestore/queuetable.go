@@ -123,11 +123,12 @@ func newListingStatements(fill func(string) string) listingStatements {
 			WHERE kind = {kind} AND due BETWEEN ?2 AND ?3 ORDER BY due`
 	const byID = ` FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`
 
-	// oldest selects the first ?3 messages, and as many late alarms, at the time ?2.
+	// oldest returns a query for the ?3 oldest messages and the ?3 oldest alarms whose time has come by the time ?2. For
+	// an alarm or a delayed message, the column created has the scheduled time.
 	oldest := func(columns string) string {
 		const part = `SELECT * FROM (SELECT %s FROM {queue} INDEXED BY {age}
 			WHERE kind = {kind} AND (method = x'') = %d AND created <= ?2 ORDER BY created LIMIT ?3)`
-		const messages, alarms = 0, 1 // the values of the condition that a row's method is empty
+		const messages, alarms = 0, 1 // the values of (method = x''), because an alarm has an empty method
 		return fmt.Sprintf(part+` UNION ALL `+part, columns, messages, columns, alarms)
 	}
 	return listingStatements{

@@ -34,16 +34,17 @@ func (s *Store) update(ctx context.Context, f func(*transaction) error) error {
 	return tx.commit()
 }
 
-// begin waits for the write lock until ctx ends.
+// begin starts a transaction, which the caller must close. It waits for the database's write lock until ctx ends.
 func (s *Store) begin(ctx context.Context) (*transaction, error) {
-	// SQLite has no queue for its write lock, so the turnstile admits this store's transactions one at a time, in
-	// order.
+	// SQLite has no queue for its write lock. So s.turns, a [turnstile], admits this store's transactions one at a time,
+	// in order.
 	if err := s.turns.enter(ctx); err != nil {
 		return nil, err
 	}
 	tx := &transaction{turns: s.turns, prepared: make(map[string]*sql.Stmt), open: true}
 
-	// Each attempt takes a connection, and returns it if the database is locked.
+	// Repeat makes another attempt while the error reports a locked database. Each attempt takes a connection from the
+	// pool, and releases it on failure.
 	err := sqlbase.Repeat(ctx, locked, func() (err error) {
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err
@@ -72,10 +73,10 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 	return tx, nil
 }
 
-// lock checks the settings of conn, and begins a transaction on it, which takes the write lock. It retries until the
-// context wait ends. If the pool has a limit on connections, it tries only once, so that the caller can release conn
-// between attempts and reads can continue.
-func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
+// lock checks the settings of conn, and begins a transaction on it, which takes the write lock. While the database is
+// locked, it retries until retryCtx ends. If the pool has a limit on connections, it tries only once, so that the caller
+// can release conn between attempts and reads can continue.
+func (s *Store) lock(retryCtx context.Context, conn *sql.Conn) error {
 	ctx := context.Background() // an interrupted statement could leave the transaction in doubt
 	var level, timeout int
 	if err := conn.QueryRowContext(ctx, `PRAGMA synchronous`).Scan(&level); err != nil {
@@ -87,8 +88,9 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	if err := conn.QueryRowContext(ctx, `PRAGMA busy_timeout`).Scan(&timeout); err != nil {
 		return err
 	}
-	// Turn SQLite's own wait off meanwhile. It ignores contexts, and tries too seldom to notice the short pauses that
-	// other writers leave between their transactions.
+
+	// A busy_timeout makes SQLite itself wait for the lock, so turn it off until lock returns. SQLite's wait ignores
+	// contexts, and retries too seldom to notice the short pauses that other writers leave between their transactions.
 	if timeout > 0 {
 		if _, err := conn.ExecContext(ctx, `PRAGMA busy_timeout = 0`); err != nil {
 			return err
@@ -105,7 +107,7 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	if s.poolLimited() {
 		return attempt()
 	}
-	return sqlbase.Repeat(wait, locked, attempt)
+	return sqlbase.Repeat(retryCtx, locked, attempt)
 }
 
 func (t *transaction) prepare(statement string) (stmt *sql.Stmt, err error) {

@@ -30,9 +30,11 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 			continue
 		}
 
-		// One failure undoes the whole transaction. A rejected document is the fault of w, so only w is repeated alone.
-		// Any other error may have been caused by any write, so each is repeated alone.
-		tx.fail(err)
+		tx.fail(err) // notes whether the connection must be replaced
+
+		// The caller will roll back the whole transaction. Isolate fails a batch of one write with the error. It queues
+		// the writes of a larger batch again, and gives each write that the function selects a batch of its own. A
+		// rejected document is the fault of w, whereas any write may have caused another error.
 		if errors.Is(err, entity.ErrDocument) {
 			sqlbase.Isolate(batch, err, func(other *sqlbase.Write) bool { return other == w })
 		} else {
@@ -45,8 +47,8 @@ func (s *Store) send(tx *transaction, batch []*sqlbase.Write) {
 	switch err := tx.commit(); {
 	case err == nil:
 	case deferredViolation(err) && slices.ContainsFunc(batch, setsDocument):
-		// A deferred constraint has rejected a row that a trigger has written. Repeat each write that has a document
-		// alone, so that only the rejected ones fail.
+		// The application's trigger on the documents has written a row that violates a deferred constraint. The error
+		// does not tell for which document. So repeat each write that has a document in a batch of its own.
 		sqlbase.Isolate(batch, sqlbase.Rejected(err), setsDocument)
 	default:
 		// The outcome is unknown: the write-ahead log may hold the transaction although the commit failed.
@@ -71,7 +73,8 @@ func (s *Store) apply(tx *transaction, w *sqlbase.Write, now int64) (err error) 
 	return s.writeDocument(tx, w.Kind, w.Key, w.Document)
 }
 
-// writeRow returns the row's new version. After a conflict it returns 0, and has changed nothing.
+// writeRow checks the conditions of w, writes the key's row in the table of states, and returns the row's new version.
+// After a conflict it returns 0, and has changed nothing. The argument now is the time in Unix microseconds.
 func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version uint64, err error) {
 	kind, key := []byte(w.Kind), []byte(w.Key)
 
@@ -88,22 +91,26 @@ func (s *Store) writeRow(tx *transaction, w *sqlbase.Write, now int64) (version 
 	if len(w.State) == 0 && !w.Swap {
 		deleted = now
 	}
-	var written bool
+
+	// Each statement reports false if the key's row is not as w expects, which is a conflict.
+	var matched bool
 	version = w.Old + 1
 	switch {
-	case w.OmitRecord: // the key must have no row, and gets none
-		written, err = tx.test(s.sql.absent, kind, key)
+	case w.OmitRecord: // w changes only the queue, so the key must have no row, and gets none
+		matched, err = tx.test(s.sql.absent, kind, key)
 	case w.Old == 0:
+		// A purge removes the row of a deleted key. If Commit started a new row at 1, a writer with a version from
+		// before the purge could match the new row. So Commit starts it at the current time.
 		if !w.Swap {
-			version = uint64(max(1, now)) // keeps versions growing across a purge
+			version = uint64(max(1, now))
 		}
-		written, err = tx.exec(s.sql.insert, kind, key, int64(version), w.State, w.Meta, deleted)
+		matched, err = tx.exec(s.sql.insert, kind, key, int64(version), w.State, w.Meta, deleted)
 	case w.Swap:
-		written, err = tx.exec(s.sql.swap, kind, key, int64(w.Old), w.State)
+		matched, err = tx.exec(s.sql.swap, kind, key, int64(w.Old), w.State)
 	default:
-		written, err = tx.exec(s.sql.commit, kind, key, int64(w.Old), w.State, w.Meta, deleted)
+		matched, err = tx.exec(s.sql.commit, kind, key, int64(w.Old), w.State, w.Meta, deleted)
 	}
-	if !written {
+	if !matched {
 		return 0, err
 	}
 	return version, err
