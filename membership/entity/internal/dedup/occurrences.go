@@ -22,8 +22,8 @@ import (
 type Occurrences struct {
 	_ struct{} `cbor:",toarray"`
 
-	// Fired is the latest time for which an alarm may have run. It has passed even if this host's
-	// clock is behind.
+	// Fired is the time up to which IDs without a salt may have been used, as by an alarm that has run.
+	// It has passed even if this host's clock is behind.
 	Fired store.AlarmTime
 
 	Salts []Salt
@@ -76,7 +76,8 @@ func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime)
 	}
 
 	// A new occurrence at a time that has passed could have the ID of an earlier one, so it gets a salt. A time has
-	// passed if an alarm may have run for that time, or if the time is no later than the cause.
+	// passed if an alarm may have run for that time, or if the time is no later than the cause. The cause's time
+	// takes the place of now, so that work which runs again after a restore chooses the same salts.
 	passedUntil := max(next.Fired, cmp.Or(c.Since, now))
 	for i, alarm := range after {
 		var salt uint64

@@ -175,7 +175,7 @@ func (t *Table) Apply(p *route.Placement) {
 	t.epoch.Context, t.endEpoch = context.WithCancel(t.life)
 
 	// The barrier makes the keys that the host has gained wait until no other host can hold them. t.drained lists the
-	// hosts that have recently drained. t.mode tracks the keys that move between hosts with and without a store.
+	// hosts that have recently drained. t.mode records whether keys may have moved between hosts with and without a store.
 	t.barrier.follow(old, p)
 	t.drained.prune(p, time.Now())
 	t.mode.follow(old, p)

@@ -71,7 +71,7 @@ func (r *Router) askFate(ctx context.Context, p *Placement, d *protocol.Doubt) f
 	switch {
 	case drained.Load():
 		return fateDrained
-	case !replaced: // the host may only be cut off, and may yet drain
+	case !replaced: // the host may merely be cut off, and may yet drain
 		return fateUnknown
 	case incomplete.Load() || len(p.DownHosts()) > 0 || p.Stale(): // a member that knows of the drain may not have replied
 		return fateUnknown

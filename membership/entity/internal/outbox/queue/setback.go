@@ -59,7 +59,7 @@ func (q *Queue) restoreAlarms(life context.Context, share *Share) (read bool, _ 
 		}
 	}
 
-	// The correction ends here, unless the page was full. The next call then reads the following page.
+	// The correction ends here, unless the page was full. After a full page, the next call reads the following one.
 	s.delayed = nil
 	if full {
 		s.delayed = &pages

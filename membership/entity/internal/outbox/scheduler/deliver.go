@@ -127,8 +127,8 @@ func (s *Scheduler) deliver(ctx context.Context, t *task, failures int) {
 			return
 		}
 
-		// If the program has set MaxDeliveries, which Enforced reports, each key with a delivery occupies one of that many
-		// slots. An entity that is busy with a call may keep the task waiting for long, so let another key have the slot
+		// If the program has set MaxDeliveries, which Enforced reports, at most that many handlers run at once, each in a
+		// slot. An entity that is busy with a call may keep the task waiting for long, so let another key have the slot
 		// meanwhile. A task that has waited for a turn keeps its slot.
 		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(t.Key) {
 			s.noteBusy(t)
