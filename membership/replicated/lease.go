@@ -77,6 +77,19 @@ type leases struct {
 	smallBytes, largeBytes atomic.Int64
 }
 
+// queueTime returns the time that a write of the given size allows for the values in flight. left is the time until
+// its deadline.
+func (l *leases) queueTime(size int, left time.Duration) time.Duration {
+	small, large := time.Duration(l.smallBytes.Load())*byteTime, time.Duration(l.largeBytes.Load())*byteTime
+	if size >= largeWrite {
+		return small + large
+	}
+
+	// The link may be fast, and the member may crash. With the margin of a lease, this limit leaves half of the time
+	// for another attempt.
+	return min(small, left/3)
+}
+
 // forward sends one of keyOps. It gives the request a lease if it needs one, and repeats it while that lapses.
 func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	size := int64(q.size())
@@ -94,7 +107,10 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 	if err := l.err(); err != nil {
 		return keyReply{}, err // the lease would let the call go on
 	}
-	if size >= largeWrite && g.clocks.get(g.ref).received.IsZero() {
+
+	// Without a reading, the first attempt lapses. Ask for one if so many bytes would be sent twice that it matters.
+	costly := size >= largeWrite || g.queueTime(q.size(), answerTimeout) > usualLease
+	if costly && g.clocks.get(g.ref).received.IsZero() {
 		if _, err := g.ask(ctx, answerTimeout, eventPing, struct{}{}); err != nil {
 			return keyReply{}, err
 		}
@@ -115,11 +131,7 @@ func (g gateway) forward(ctx context.Context, op string, q keyRequest) (keyReply
 func (g gateway) sendLeased(ctx context.Context, op string, q keyRequest) (keyReply, error) {
 	sent := time.Now()
 	deadline := limit{ctx, sent.Add(answerTimeout)}.end()
-	sending := g.smallBytes.Load()
-	if q.size() >= largeWrite {
-		sending += g.largeBytes.Load()
-	}
-	lease, end := g.clocks.get(g.ref).grant(sent, deadline, sending)
+	lease, end := g.clocks.get(g.ref).grant(sent, deadline, g.queueTime(q.size(), deadline.Sub(sent)))
 	q.Lease = &lease
 
 	// A cancellation takes effect only at the end of the lease, so that an earlier answer can end the wait. The caller's
@@ -154,16 +166,16 @@ func (g gateway) noteClocks(reading *clockReading, writeTime time.Duration) {
 	}
 }
 
-// grant returns the end of a lease for a write that begins now, on the member's clocks and on the caller's. sending is
-// the number of bytes in flight that it must allow for. The lease does not outlast the deadline. Without a reading it
+// grant returns the end of a lease for a write that begins now, on the member's clocks and on the caller's. queued is
+// the time for which the write may wait behind others. The lease does not outlast the deadline. Without a reading it
 // has already ended, and only a write that removes nothing can succeed.
-func (c memberClock) grant(now, deadline time.Time, sending int64) (clockReading, time.Time) {
+func (c memberClock) grant(now, deadline time.Time, queued time.Duration) (clockReading, time.Time) {
 	if c.received.IsZero() {
 		return clockReading{}, now
 	}
 
 	// The lease must cover the write, and the drift by which it ends earlier on the member.
-	needed := max(c.writeTime, time.Duration(sending)*byteTime) + now.Sub(c.received)/maxDrift
+	needed := max(c.writeTime, queued) + now.Sub(c.received)/maxDrift
 	end := now.Add(min(max(usualLease, needed*3/2), deadline.Sub(now)))
 
 	passed := end.Sub(c.received)

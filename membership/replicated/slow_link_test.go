@@ -22,13 +22,14 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 	tests := []struct {
 		name                      string
 		keys, callers, size, rate int
+		resent                    int // the bytes of the first small writes, which are sent without a reading
 	}{
-		{"a client's first write", 1, 1, 1_000_000, 350_000},
-		{"one value at 1 Mbit/s", 1, 1, 450_000, 125_000},
-		{"a few large values", 32, 16, 200_000, 500_000},
-		{"many values", 96, 48, 50_000, 600_000},
-		{"many small values", 192, 192, 3000, 125_000},
-		{"values just below the size of a large write", 250, 250, largeWrite - 96, 125_000},
+		{"a client's first write", 1, 1, 1_000_000, 350_000, 0},
+		{"one value at 1 Mbit/s", 1, 1, 450_000, 125_000, 0},
+		{"a few large values", 32, 16, 200_000, 500_000, 0},
+		{"many values", 96, 48, 50_000, 600_000, 0},
+		{"many small values", 192, 192, 3000, 125_000, 90_000},
+		{"values just below the size of a large write", 250, 250, largeWrite - 96, 125_000, 90_000},
 	}
 	for _, tt := range tests {
 		scenario(t, 3, func(c *cluster) {
@@ -37,11 +38,6 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 			}
 			client := c.addClient("client")
 			c.WaitAgree()
-			if tt.size < largeWrite { // the first small overwrite at each member is sent twice
-				for i := range 20 {
-					c.ok(client.Set(c.Context(), fmt.Sprint("first", i), nil))
-				}
-			}
 			c.limitUplink("client", 15*ms, tt.rate)
 
 			var callers sync.WaitGroup
@@ -60,7 +56,7 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 			for _, member := range []string{"n1", "n2", "n3"} {
 				sent += c.Network().Stats("client", member).Bytes
 			}
-			if values := tt.keys * tt.size; sent > values*11/10 {
+			if values := tt.keys * tt.size; sent > values*11/10+tt.resent {
 				c.Errorf("%s: the client has sent %d bytes for %d bytes of values", tt.name, sent, values)
 			}
 		})
@@ -84,6 +80,32 @@ func TestSmallWriteBesideAnUploadKeepsItsShortLease(t *testing.T) {
 			c.Errorf("got %v after %v, want a failure after %v", err, took, usualLease)
 		}
 	})
+}
+
+// The other values in flight must not lengthen a small write's lease so far that its caller cannot repeat it.
+func TestSmallWriteOfABusyClientLeavesTimeForARetry(t *testing.T) {
+	const writes, size = 200, 3000
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
+		scenario(t, 3, func(c *cluster) {
+			client := c.addClient("client")
+			for i := range writes {
+				c.ok(client.Set(c.Context(), fmt.Sprint("k", i), nil))
+			}
+			c.limitUplink("client", 10*ms, 0)
+
+			start := time.Now()
+			var callers sync.WaitGroup
+			for i := range writes {
+				callers.Go(func() { _ = client.Set(c.within(timeout), fmt.Sprint("k", i), make([]byte, size)) })
+			}
+			elapse(ms)
+			c.kill("n2")
+			callers.Wait()
+			if took := time.Since(start); took > timeout/2+100*ms {
+				c.Errorf("the last Set has returned after %v, with a timeout of %v", took, timeout)
+			}
+		})
+	}
 }
 
 // Sets that wait in the client can replace each other, but those in the connection cannot.
