@@ -9,17 +9,24 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// restrict limits a link to a node of another ring to gossip, which can merge the two rings, and to admin requests. It
-// returns nil for a link without limits. It is the kernel's Config.Restrict.
+// restrict returns the limits of a new link, or nil if it has none. It is the kernel's Config.Restrict.
+//
+// The limits keep the nodes of different rings from serving each other's requests. Gossip always passes, because it can
+// merge the two rings. The other requests depend on the peer's relation to this node's ring:
+//
+//	peer          incoming        outgoing
+//	compatible    all             all
+//	unidentified  all             admin commands; the others wait until the peer states its ring
+//	foreign       admin commands  admin commands
+//
+// A peer is compatible if it is in this node's ring, or if either of the two is in no ring. It is unidentified if it
+// has the ID of a known member, but its handshake states no ring.
 func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	if link.Peer().Role != transport.RoleNode {
 		return nil
 	}
 
-	// Record the link, and find out from its handshake how the peer's ring relates to this node's.
-	//
-	// A kernel without membership states no ring in its handshake, and normally counts as compatible. But a peer with
-	// the ID of a known member is unidentified until it states its ring in a Hello message.
+	// Record the link, and find the peer's relation from its handshake.
 	id := link.Node()
 	listed, heard := c.lists(id)
 	expectedInRing := listed && heard
@@ -29,31 +36,35 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	// to receive a pool's requests from this node. Discard those permits before the new link carries a request.
 	c.pools.wallet.Linked(id, link)
 
-	// A peer is compatible if it is in this node's ring, or if either of the two is in no ring.
 	if rel == identity.Compatible {
 		return nil
 	}
 
-	// Until a peer has identified its ring, the restriction is pending, and requests wait for its end.
-	r := &transport.Restriction{Reason: fmt.Sprintf("nodes %q and %q belong to different rings", c.cfg.ID, id)}
+	r := &transport.Restriction{
+		Reason: fmt.Sprintf("nodes %q and %q belong to different rings", c.cfg.ID, id),
+		Allow:  func(q transport.Request) bool { return c.allowsRestricted(id, rel, q) },
+	}
 	if rel == identity.Unidentified {
 		r.Pending, r.Reason = true, fmt.Sprintf("node %q has not identified its ring", id)
 	}
-	r.Allow = func(q transport.Request) bool {
-		switch {
-		case q.Server == gossipName && q.Cast: // screen and mayReceive filter gossip by its content
-			return true
-		case q.Incoming:
-			// A node of another ring may send only admin commands. An unidentified peer may send any request, because it
-			// may be a kernel without membership, which never states a ring.
-			return rel == identity.Unidentified || q.Server == EndpointName
-		}
-		// The request is outgoing, and only admin commands may pass. If this ring lists the peer's ID, the command is
-		// meant for that member, and must not go to a foreign node with the same ID.
-		listed, _ := c.lists(id)
-		return q.Server == EndpointName && !listed
-	}
 	return r
+}
+
+// allowsRestricted reports whether a request may pass a link to the peer id, which is unidentified or foreign.
+func (c *Cluster) allowsRestricted(id string, rel identity.Relation, q transport.Request) bool {
+	adminCommand := q.Server == EndpointName
+	switch {
+	case q.Server == gossipName && q.Cast: // screen and mayReceive filter gossip by its content
+		return true
+	case q.Incoming:
+		// An unidentified peer may be a kernel without membership, which never states a ring.
+		return adminCommand || rel == identity.Unidentified
+	}
+
+	// If this ring lists the peer's ID, an outgoing command is meant for that member. It must not go to a foreign node
+	// with the same ID.
+	listed, _ := c.lists(id)
+	return adminCommand && !listed
 }
 
 // lists reports whether id is a member, and whether it has a liveness record.

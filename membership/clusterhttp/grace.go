@@ -68,7 +68,7 @@ func (h *Handler) watchAgreement() {
 		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
 		h.grace.record(time.Now(), agree)
 
-		// While the members agree, no further check is needed.
+		// While the members agree, no further check is needed until the membership changes.
 		if agree {
 			select {
 			case <-updated:
@@ -86,6 +86,8 @@ func (h *Handler) watchAgreement() {
 		if out || h.cluster.Out() {
 			h.grace.end()
 		}
+
+		// Pause before the next check, which may send a message to every member.
 		select {
 		case <-time.After(recheckTime):
 		case <-closed:

@@ -22,7 +22,7 @@ func (h *Handler) route(r *http.Request) string {
 		if below, ok := strings.CutPrefix(rest, prefix); ok && (below == "" || below[0] == '/') {
 			return strings.TrimPrefix(below, "/")
 		}
-		return rest // the prefix is already gone, for example because a reverse proxy has removed it
+		return rest // the path lacks the prefix, for example because a reverse proxy has removed it
 	}
 
 	// Without a configured prefix, the mount point comes from the pattern that the router has matched. A pattern for a

@@ -112,44 +112,56 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 		return rule("incomplete", Ignore)
 	}
 
-	// Relate the sender's epoch to this node's. An adopted epoch does not count as later, because reaching it has
-	// deleted none of this ring's entries.
+	// Compare the epochs. An adopted epoch does not count as later, because reaching it has deleted none of this ring's
+	// entries.
 	sameEpoch := in.Epoch.Number() == f.Ring.Epoch
 	laterEpoch := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
+	nextEpoch := laterEpoch && f.follows(in.Epoch) // this node can enter it with its tables
 
-	// The node enters the next epoch by merging the tombstones that its collection has deleted, in.Epoch.Tombs. Across
-	// a gap, it can follow only by dropping its tables.
-	nextEpoch := laterEpoch && f.follows(in.Epoch)
-	gap := laterEpoch && !nextEpoch
-
-	// deletedTomb is the tombstone of this node that the sender's last collection has deleted, if any.
-	//
-	// unaffected lists this node's ring IDs that the sender's collections cannot have touched. There are some if this
-	// node's ring has merged an outdated copy of the sender's ring with a third ring.
-	own, deletedTomb, unaffected := f.own(), in.Epoch.Tomb(f.ID), f.Unaffected(in)
-
+	// Find the entries that this node would merge. To enter the next epoch, it also merges in.Epoch.Tombs: the
+	// tombstones that the sender's last collection has deleted.
+	mergesTombs, mergesTable := nextEpoch, nextEpoch || sameEpoch
 	switch {
-	case nextEpoch && f.defendsPeers(in.From, in.Epoch.Tombs), (nextEpoch || sameEpoch) && f.defendsPeers(in.From, in.Entries):
-		// The sender's side has evicted a member that this node sees alive. The eviction is among the tombstones that
-		// this node would merge to enter the next epoch, or in the table that the invitation carries.
+	case mergesTombs && f.defendsPeers(in.From, in.Epoch.Tombs), mergesTable && f.defendsPeers(in.From, in.Entries):
+		// The sender's side has evicted a member that this node sees alive.
 		return rule("evicts-peer", Contest)
 	case f.claimsOut(in.Peer):
 		// The sender's entry for this node shows it as out. Claim decides whether to contest or accept that.
 		return rule("puts-out", f.Claim(in.From, in.Peer).Action)
-	case nextEpoch && f.claimsOut(deletedTomb), !sameEpoch && deletedTomb.Supersedes(own):
-		// The sender's ring has put this node out, and has already deleted the tombstone. That is a claim if the sender
-		// is in the next epoch, and this node has not seen the tombstone. It is also a claim if the two epochs differ in
-		// any way, and the tombstone supersedes an operation that this node's entry still holds.
-		return rule("collected", f.Claim(in.From, deletedTomb).Action)
-	case gap && !f.Leaving && f.diverged(in):
+	}
+
+	// The sender's ring may have put this node out, and have deleted that tombstone already. The tombstone is a claim
+	// like any other if this node would merge it, or if it supersedes an operation that this node's entry still holds.
+	ownTomb := in.Epoch.Tomb(f.ID) // may be nil
+	wouldMergeClaim := mergesTombs && f.claimsOut(ownTomb)
+	holdsSuperseded := !sameEpoch && ownTomb.Supersedes(f.own())
+	if wouldMergeClaim || holdsSuperseded {
+		return rule("collected", f.Claim(in.From, ownTomb).Action)
+	}
+
+	gap := laterEpoch && !nextEpoch
+	return f.contestGap(in, gap)
+}
+
+// contestGap decides about an invitation that puts no node out. gap reports whether this node can enter the sender's
+// epoch only by dropping its tables. It may do that if it merely lags, but not if it is on another side of a fork.
+func (f *Facts) contestGap(in Invitation, gap bool) Verdict {
+	// unaffected lists this node's ring IDs that the sender's collections cannot have touched. There are some if this
+	// node's ring has merged an outdated copy of the sender's ring with a third ring.
+	unaffected := f.Unaffected(in)
+	mergedWithThirdRing := len(unaffected) > 0
+
+	switch {
+	case !gap: // the node keeps its tables, so the invitation is harmless
+	case !f.Leaving && f.diverged(in):
 		// This node has a history of its own, so it does not merely lag. It must not drop its tables before the larger
 		// side is known. A node that is leaving keeps its tables anyway.
 		return rule("diverged", Contest)
-	case gap && f.removal(in.From) == 0 && len(unaffected) > 0 && !f.selfSufficient(in.From, unaffected):
-		// This node's ring has merged with a third ring, whose members may make its side look like a majority. Without
-		// those members, the side could not stand alone. It has not put the sender out either, so it merely lags.
+	case mergedWithThirdRing && f.removal(in.From) == 0 && !f.selfSufficient(in.From, unaffected):
+		// This node's side has not put the sender out, and has no majority without the members of the third ring. So
+		// it merely lags.
 		return rule("merged-with-outdated", Accept)
-	case gap && in.Peer.Hash() != own.Hash():
+	case in.Peer.Hash() != f.own().Hash():
 		// If this node merely lagged, the sender would have the same entry for it. So the sender has forgotten it or
 		// inserted it again, or this node has changed sides.
 		return rule("other-entry", f.Claim(in.From, nil).Action)

@@ -52,6 +52,16 @@ func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *p
 	return f.separate(in, func(actor string) bool { return unaffected.Has(actor) || recent[actor] }, e)
 }
 
+// hasOtherEviction reports whether e holds an eviction of its node by another, whose author is not kept.
+func hasOtherEviction(e *placement.Entry, kept func(actor string) bool) bool {
+	for dot, op := range e.Ops() {
+		if !kept(dot.Actor) && evictsAnother(op, e.Key()) {
+			return true
+		}
+	}
+	return false
+}
+
 // evictsAnother reports whether op, an operation on the entry of id, is an eviction by another node.
 func evictsAnother(op placement.Op, id string) bool {
 	return op.Reason == placement.Evicted && op.By != id
@@ -87,37 +97,26 @@ func (f *Facts) separate(in Invitation, kept func(actor string) bool, e *placeme
 		return part
 	}
 
-	// e also has operations of other authors. If such an operation is an eviction, keep only the part. That requires a
-	// separable part, in which each operation records the operations that it has superseded.
-	for dot, op := range e.Ops() {
-		if !kept(dot.Actor) && evictsAnother(op, e.Key()) && e.Separable(kept) {
-			return part // the whole entry could put out a member of the side that has won a fork
-		}
+	// e also has operations of other authors. The part is separable if its operations record which of those they have
+	// superseded. The operations of an earlier release lack that record.
+	separable := e.Separable(kept)
+	if separable && hasOtherEviction(e, kept) {
+		return part // the whole entry could put out a member of the side that has won a fork
 	}
 
-	// shown is false if the invitation does not reveal whether the sender has an entry for this ID.
-	senderEntry, shown := in.entry(f.ID, e.Key())
+	// A collection deletes a whole entry. So if the sender still has one of the other operations that e has seen, its
+	// ring has not collected this entry, and all of e is current.
+	senderEntry, shown := in.entry(f.ID, e.Key()) // shown is false if the invitation omits the sender's entry
 	for dot := range senderEntry.Ops() {
 		if !kept(dot.Actor) && e.Context().Covers(dot) {
-			// The sender still has an operation that e has seen, by an author that is not kept. A collection deletes a
-			// whole entry, so the sender's ring has not collected this one, and all of e is current.
 			return e
 		}
 	}
 
-	// A separable part is safe to keep, because none of the operations that it has superseded can return.
-	if e.Separable(kept) {
-		return part
-	}
-
-	// The part is not separable, for example because an earlier release has written it. It then lacks the record that
-	// it has superseded operations of other authors. If the sender still has such an operation, a merge would make the
-	// operation current again.
-	//
-	// If the invitation shows the sender's entry, the loop above has ruled that out. If not, the risk exists when e has
-	// superseded all operations of an author that is not kept, so drop such an entry. The node that e describes decides
-	// later, when it receives the sender's entry.
-	if !shown && hasSupersededAuthor(e, kept) {
+	// A part that is not separable forgets that it has superseded the operations of other authors. If the sender still
+	// has such an operation, a merge would make it current again. The loop has ruled that out only if the invitation
+	// shows the sender's entry. Otherwise drop the entry, and let its own node decide when it receives the sender's.
+	if !separable && !shown && hasSupersededAuthor(e, kept) {
 		return nil
 	}
 	return part

@@ -93,6 +93,9 @@ func (e *Entry) Separable(author func(actor string) bool) bool {
 // Only returns the part of the entry that the selected authors have written. The result is nil if the entry has no
 // operation of theirs. If it has only their operations, the result is the entry itself, with its whole history.
 //
+// A node uses such a part when it can trust only some operations of an entry to be current, as after it has missed a
+// collection of tombstones.
+//
 // If the entry is [Entry.Separable], the part supersedes exactly what its operations did when they were written.
 // Otherwise it supersedes only the earlier operations of the selected authors.
 func (e *Entry) Only(selected func(actor string) bool) *Entry {
@@ -114,8 +117,9 @@ func (e *Entry) Only(selected func(actor string) bool) *Entry {
 	// counters.
 	slices.SortFunc(kept, func(a, b vectorclock.Dot) int { return cmp.Compare(a.Count, b.Count) })
 
-	// Write the kept operations again, on top of the operations that they have superseded. Put assigns the author's
-	// next counter, which reproduces each dot. It cannot fail, because the dots come from a valid entry.
+	// Write the kept operations again, on top of those that they have superseded. For each kept author, superseded ends
+	// just before the first kept operation. Put assigns the author's next counter, and so gives each operation its
+	// former dot. It only reads superseded, and cannot fail, because the dots come from a valid entry.
 	superseded := e.supersededBy(kept, selected)
 	var part vectorclock.Siblings[Op]
 	for _, dot := range kept {

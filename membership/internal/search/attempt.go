@@ -107,8 +107,7 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 	wasOnlyNode := m.isOnlyNode(now) // read first, because this attempt may change the answer
 	m.release(a)
 
-	// The node's first search ends early once every address has been tried; see checkSeeds. Only an attempt that ends
-	// after the node has reached a member counts as a try.
+	// checkSeeds ends the node's first search once it has reached a member, and has tried every address since then.
 	if m.reached && m.InFirstSearch(now) {
 		m.tried[a.Addr] = true
 	}
@@ -116,37 +115,48 @@ func (m *Machine) Finish(now time.Time, a Attempt, o Outcome) {
 		m.filter = nil
 	}
 
-	// A node that is out of its ring may refer the caller to another address, which is dialed next. Such an address
-	// belongs to no seed. Record nothing about it, and follow no further referral, so that referrals cannot form a
-	// loop.
-	if referred := a.at.seed == nil; referred {
+	// An address that came from a referral belongs to no seed. Record nothing about it, and follow no referral from it,
+	// so that referrals cannot form a loop.
+	if cameFromReferral := a.at.seed == nil; cameFromReferral {
 		return
 	}
+
+	// A node that is out of its ring may refer the caller to another address. Dial that one next.
 	if referral, ok := errors.AsType[*effect.Referral](o.Err); ok {
 		m.queue = slices.Insert(m.queue, 0, &address{addr: referral.Addr})
 	}
 
-	// Record whether the address leads to this node. Attempts at one address overlap, and an old one may end last, so
-	// only the newest that has ended counts.
-	if a.number > a.at.ended {
-		a.at.ended = a.number
+	a.at.noteSelf(a.number, o, wasOnlyNode)
+	m.noteTarget(now, a.at, o)
+}
 
-		// If this node had concluded that its seeds lead only to itself, a dial that reaches no other node must not
-		// revoke that conclusion. The node would become unready.
-		keepsSelf := o.Node == "" && a.at.self && wasOnlyNode
-		a.at.self = o.Self || keepsSelf
+// noteSelf records whether the attempt with the given number has led to this node. wasOnlyNode reports whether the node
+// had concluded that all of its seeds lead to itself.
+func (addr *address) noteSelf(number uint64, o Outcome, wasOnlyNode bool) {
+	// Attempts at one address overlap, and an old one may end last. Only the newest that has ended counts.
+	if number <= addr.ended {
+		return
 	}
+	addr.ended = number
 
-	// An alias is an address that its node does not advertise. It may belong to a load balancer, so it is sampled:
-	// dialed repeatedly, to find the other nodes behind it.
-	alias := o.Self && a.Addr != m.cfg.Addr
-	if o.Err == nil && o.Rec != nil {
-		// The address has led to a member. nextQueued dials the address less often while that member is live.
-		a.at.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}
-		alias = o.Rec.Addr != a.Addr
+	// A dial that reaches no other node must not revoke that conclusion, or the node would become unready.
+	keepsSelf := o.Node == "" && addr.self && wasOnlyNode
+	addr.self = o.Self || keepsSelf
+}
+
+// noteTarget records the member to which an address has led, and whether the address is an alias.
+//
+// An alias is an address that its node does not advertise. It may belong to a load balancer, so it is sampled: dialed
+// repeatedly, to find the other nodes behind it.
+func (m *Machine) noteTarget(now time.Time, addr *address, o Outcome) {
+	alias := o.Self && addr.addr != m.cfg.Addr
+	if ledToMember := o.Err == nil && o.Rec != nil; ledToMember {
+		// nextQueued dials the address less often while that member is live.
+		addr.contact = replica.Contact{Node: o.Node, Epoch: o.Rec.Epoch}
+		alias = o.Rec.Addr != addr.addr
 	}
-	if alias && a.at.listed { // the seed's latest lookup still returns the address
-		m.sampling.add(now, a.at)
+	if alias && addr.listed { // the seed's latest lookup still returns the address
+		m.sampling.add(now, addr)
 	}
 }
 
