@@ -9,18 +9,18 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// restrict returns the limits of a new link, or nil if it has none. It is the kernel's Config.Restrict.
+// restrict returns the limits of a link, or nil if it has none. It is the kernel's Config.Restrict.
 //
 // The limits keep the nodes of different rings from serving each other's requests. Gossip always passes, because it can
-// merge the two rings. The other requests depend on the peer's relation to this node's ring:
+// merge the two rings. The other requests depend on the peer's [identity.Relation] to this node's ring:
 //
 //	peer          incoming        outgoing
 //	compatible    all             all
-//	unidentified  all             admin commands; the others wait until the peer states its ring
-//	foreign       admin commands  admin commands
+//	foreign       admin commands  admin commands, unless this ring lists the peer's ID
+//	unidentified  all             the same as for foreign; the others first wait for the peer to state its ring
 //
-// A peer is compatible if it is in this node's ring, or if either of the two is in no ring. It is unidentified if it
-// has the ID of a known member, but its handshake states no ring.
+// A peer is compatible if it is in this node's ring, or could join it without a merge of two rings. It is unidentified
+// until it has stated enough of its ring to tell.
 func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 	if link.Peer().Role != transport.RoleNode {
 		return nil

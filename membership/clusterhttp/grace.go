@@ -68,7 +68,7 @@ func (h *Handler) watchAgreement() {
 		agree := !out && h.waiting(context.Background()) == "" // waiting returns the reason for a disagreement
 		h.grace.record(time.Now(), agree)
 
-		// While the members agree, no further check is needed until the membership changes.
+		// While the members agree, no further check is needed until one of these events.
 		if agree {
 			select {
 			case <-updated:

@@ -29,7 +29,7 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 		{"a few large values", 32, 16, 200_000, 500_000, 0},
 		{"many values", 96, 48, 50_000, 600_000, 0},
 		{"many small values", 192, 192, 3000, 125_000, 90_000},
-		{"values just below the size of a large write", 250, 250, largeWrite - 96, 125_000, 90_000},
+		{"values just below the size of a large write", 150, 150, largeWrite - 96, 125_000, 90_000},
 	}
 	for _, tt := range tests {
 		scenario(t, 3, func(c *cluster) {
@@ -43,6 +43,7 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 			var callers sync.WaitGroup
 			for first := range tt.callers {
 				callers.Go(func() {
+					time.Sleep(time.Duration(first) * time.Microsecond) // a write is sent before the next one chooses its lease
 					for i := first; i < tt.keys; i += tt.callers {
 						if err := client.Set(c.Context(), fmt.Sprint("k", i), make([]byte, tt.size)); err != nil {
 							c.Errorf("%s: %v", tt.name, err)

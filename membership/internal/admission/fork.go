@@ -118,11 +118,11 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	laterEpoch := in.Epoch.Number() > f.Ring.Epoch && !f.adopted(in)
 	nextEpoch := laterEpoch && f.follows(in.Epoch) // this node can enter it with its tables
 
-	// Find the entries that this node would merge. To enter the next epoch, it also merges in.Epoch.Tombs: the
-	// tombstones that the sender's last collection has deleted.
-	mergesTombs, mergesTable := nextEpoch, nextEpoch || sameEpoch
+	// Check the sender's table if it is of this epoch or the next. To enter the next epoch, the node also merges
+	// in.Epoch.Tombs: the tombstones that the sender's last collection has deleted.
+	mergesTombs, checksTable := nextEpoch, nextEpoch || sameEpoch
 	switch {
-	case mergesTombs && f.defendsPeers(in.From, in.Epoch.Tombs), mergesTable && f.defendsPeers(in.From, in.Entries):
+	case mergesTombs && f.defendsPeers(in.From, in.Epoch.Tombs), checksTable && f.defendsPeers(in.From, in.Entries):
 		// The sender's side has evicted a member that this node sees alive.
 		return rule("evicts-peer", Contest)
 	case f.claimsOut(in.Peer):
@@ -143,8 +143,8 @@ func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
 	return f.contestGap(in, gap)
 }
 
-// contestGap decides about an invitation that puts no node out. gap reports whether this node can enter the sender's
-// epoch only by dropping its tables. It may do that if it merely lags, but not if it is on another side of a fork.
+// contestGap decides about an invitation to which no earlier rule applies. gap reports whether this node can enter the
+// sender's epoch only by dropping its tables. It may do that if it merely lags, but not across a fork.
 func (f *Facts) contestGap(in Invitation, gap bool) Verdict {
 	// unaffected lists this node's ring IDs that the sender's collections cannot have touched. There are some if this
 	// node's ring has merged an outdated copy of the sender's ring with a third ring.

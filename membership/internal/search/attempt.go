@@ -139,7 +139,8 @@ func (addr *address) noteSelf(number uint64, o Outcome, wasOnlyNode bool) {
 	}
 	addr.ended = number
 
-	// A dial that reaches no other node must not revoke that conclusion, or the node would become unready.
+	// A dial that reaches no other node must not revoke the conclusion that this node is the only one. The node
+	// would become unready.
 	keepsSelf := o.Node == "" && addr.self && wasOnlyNode
 	addr.self = o.Self || keepsSelf
 }
