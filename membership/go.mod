@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270110094626-4a7ee9bfaf00
-	github.com/clusterluck/clusterluck/transport v0.0.0-20270110094626-4a7ee9bfaf00
+	github.com/clusterluck/clusterluck/transport v0.0.0-20270110124040-aa6fad92e099
 	github.com/fxamacker/cbor/v2 v2.10.0
 	github.com/zeebo/xxh3 v1.2.1
 	golang.org/x/text v0.45.0
