@@ -43,7 +43,7 @@ func TestOverwritesOnASlowLinkAreSentOnce(t *testing.T) {
 			var callers sync.WaitGroup
 			for first := range tt.callers {
 				callers.Go(func() {
-					time.Sleep(time.Duration(first) * time.Microsecond) // a write is sent before the next one chooses its lease
+					elapse(time.Duration(first) * time.Microsecond) // a write is sent before the next one chooses its lease
 					for i := first; i < tt.keys; i += tt.callers {
 						if err := client.Set(c.Context(), fmt.Sprint("k", i), make([]byte, tt.size)); err != nil {
 							c.Errorf("%s: %v", tt.name, err)

@@ -642,7 +642,7 @@ func TestNextChildLoadsTheLateWriteOfAnAsyncFunction(t *testing.T) {
 				b.configure = func(s *genserver.Server, key string) {
 					waitFor.On(s.Name()).Handle(s, func(ctx context.Context, from genserver.From, d time.Duration) (int, error) {
 						return genserver.Async(ctx, from, func(context.Context) (int, error) {
-							time.Sleep(d)
+							elapse(d)
 							b.store(key, 7)
 							return 0, nil
 						})
