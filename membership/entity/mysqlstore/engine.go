@@ -65,12 +65,9 @@ func serverDialect(s settings) dialect {
 	}
 
 	// A transaction changes four session variables. The application shares the connection, and may have its own values
-	// in them. These lists of assignments preserve those values.
-	var (
-		save    string // copies the session variables to user variables
-		restore string // copies the user variables back
-		forget  string // clears the user variables
-	)
+	// in them. Three lists of assignments preserve those values: save copies them to user variables, restore copies them
+	// back, and forget clears the user variables.
+	var save, restore, forget string
 	for _, name := range []string{isolation, "wait_timeout", "innodb_lock_wait_timeout", "lock_wait_timeout"} {
 		save += fmt.Sprintf(`@clusterluck_%[1]s = @@session.%[1]s, `, name)
 		restore += fmt.Sprintf(`%[1]s = @clusterluck_%[1]s, `, name)
