@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20270110100417-fc89cb52a80b
-	github.com/clusterluck/clusterluck/membership v0.0.0-20270110124327-a2c867c2e0ef
+	github.com/clusterluck/clusterluck/membership v0.0.0-20270110132847-0c8c7c2c8bd4
 	github.com/clusterluck/clusterluck/transport v0.0.0-20270110124327-a2c867c2e0ef
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
